@@ -10,11 +10,28 @@
 #define MIGRATION_STATE_COMPONENT "migration-state" /* what the nodes save for those links */
 #define MIGRATION_OBJECT_PREFIX "warren-migration." /* of a link's objects in the migrated vhost */
 #define MIGRATION_PROXY_PREFIX MIGRATION_OBJECT_PREFIX "queue." /* The name of the other broker's queue follows. */
+#define MIGRATION_HISTORY MIGRATION_OBJECT_PREFIX "history" /* the queue with copies of recent publishes */
+#define MIGRATION_HISTORY_EXCHANGE "amq.warren-migration"   /* of those copies; it does not exist */
 
 /* Returns true if `parameter` defines a migration link. Such a link has all permissions, so other vhosts cannot have one. */
 static inline bool migration_is_link(const struct registry_item *parameter)
 {
     return slice_is(parameter->vhost, MIGRATION_VHOST) && slice_is(parameter->name, MIGRATION_LINK_COMPONENT);
 }
+
+/* Returns the vhost's history, or NULL unless it is being migrated. It is valid until the topology changes. */
+const struct queue_record *migration_history(const struct topology *t, struct slice vhost);
+
+/* Returns the index of the last command that has created a binding in the vhost. It is not replicated, so it is 0 if this
+ * copy of the topology has applied no such command since it was restored. */
+uint64_t migration_binding_index(const struct topology *t, struct slice vhost);
+
+/* Returns the topology index up to which the vhost's link has bound the proxies of Warren's bindings on RabbitMQ, or
+ * UINT64_MAX if the vhost has no link. */
+uint64_t migration_bridged_index(const struct topology *t, struct slice vhost);
+/* Returns the name of the state parameter in which the link saves that index. The result borrows `name`. */
+struct slice migration_bridged_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX]);
+/* Appends the value of that parameter. `link` is the name of the link's own parameter. */
+void migration_put_bridged(struct buf *value, const char *link, uint64_t index);
 
 #endif

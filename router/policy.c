@@ -9,6 +9,7 @@
 #include "router/json.h"
 #include "router/kafka_settings.h"
 #include "router/members.h"
+#include "router/migration.h"
 #include "router/pattern.h"
 #include "router/policy_alternates.h"
 #include "router/queue_defaults.h"
@@ -243,7 +244,8 @@ void policy_of_queue(const struct topology *t, const struct queue_record *queue,
         if (slice_is(type.bytes, "quorum")) target = QUORUM_QUEUES;
         if (slice_is(type.bytes, "stream")) target = STREAMS;
     }
-    if (topology_is_reply_queue(queue->name)) *m = (struct policy_match){0};
+    /* A policy could dead-letter or federate the copies in a migration's history. */
+    if (topology_is_reply_queue(queue->name) || slice_is(queue->name, MIGRATION_HISTORY)) *m = (struct policy_match){0};
     else match(t, queue->vhost, queue->name, target, queue, m);
 }
 

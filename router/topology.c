@@ -177,6 +177,8 @@ void topology_apply(struct topology *t, uint64_t index, const struct topology_co
     if (c->type != TOPOLOGY_SET || index != t->index) t->policy_run.vhost = NULL;
     carry_out(t, c, true, result);
     if (!result->reply_code && t->policy_version != policies) t->policy_index = index;
+    if (!result->reply_code && result->created && c->type == TOPOLOGY_BIND)
+        vhost_find(t, c->vhost)->binding_index = index;
     if (!result->reply_code) t->index = index;
 }
 

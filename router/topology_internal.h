@@ -99,6 +99,7 @@ struct vhost {
     uint64_t serial;
     struct map_str exchanges, queues, bindings;
     size_t reply_queues; /* among its queues */
+    uint64_t binding_index; /* Not state: migration_binding_index(). */
     struct footprint footprint;
 };
 

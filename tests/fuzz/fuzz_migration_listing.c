@@ -1,5 +1,7 @@
 // room: node_sites_links_migration
-/* What RabbitMQ's management API lists for a migration link, and the link's parameter. One text stands for all of them. */
+/* What RabbitMQ's management API lists for a migration link, the link's parameter, and an entry of its history. One text
+ * stands for all of them. */
+#include "node/formats/message/history_entry.h"
 #include "node/sites/links/migration/definition.h"
 #include "node/sites/links/migration/listing.h"
 #include "router/json.h"
@@ -15,6 +17,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(!listing_read(&c, (const struct slice[LISTING_PARTS]){none, none, none}, 3, 4, &err));
     catalog_close(&c);
     listing_has_amqp10_client(text);
+    struct history_entry entry;
+    if (history_entry_decode(text, &entry)) history_entry_has_queue(&entry, 1);
+    history_entry_has_queue(&(struct history_entry){.queues = text}, 1);
     json_t *value = size ? json_of(text, NULL) : NULL;
     if (value && !migration_definition_read(&definition, value, &err)) migration_definition_close(&definition);
     json_decref(value);

@@ -6,6 +6,7 @@ import os
 import struct
 import subprocess
 import sys
+import time
 import typing
 
 import kit
@@ -20,6 +21,7 @@ __all__ = ["path_of"]
 
 PASSWORD = "old p@ss/word"
 SASL_HANDSHAKE = 18
+BIND_WAIT_S = 3     # for which Warren delays the reply to a binding, at least, if its proxy is not bound
 PLUGINS = (*rabbitmq.PLUGINS, "rabbitmq_stream")
 EVERYTHING = {"configure": ".*", "write": ".*", "read": ".*"}
 STREAM = {"x-queue-type": "stream"}
@@ -119,6 +121,42 @@ class Pair:
                    for one in side.api.get("/api/operator-policies"))
         assert not [one for side in (self.rabbit, self.warren) for kind in ("policies", "operator-policies", "queues", "exchanges")
                     for one in side.api.get(f"/api/{kind}") if one["name"].startswith("warren-migration.")]
+
+
+def announce(connection: typing.Any, exchange: str, key: str, bodies: list[bytes], **properties: typing.Any) -> None:
+    """Publishes messages that need no route on this broker, and waits for their confirms."""
+    connection.open_channel(2)
+    connection.call(2, "confirm.select")
+    for body in bodies:
+        connection.publish(2, exchange, key, body, **properties)
+    connection.flush()
+    while (event := connection.poll(kit.PATIENCE * kit.busyness())) and event.name == "basic.ack":
+        if event.fields["delivery_tag"] == len(bodies):
+            return
+    raise AssertionError(f"{event} instead of a confirm")
+
+
+def new_subscriber_hears(subscriber: Side, publisher: Side, key: str, exchange: str = "amq.topic", count: int = 20) -> None:
+    """Binds a new queue, and at once publishes to it on the other broker. An exchange that is not built in is declared on both."""
+    def declare(connection: typing.Any) -> None:
+        if not exchange.startswith("amq."):
+            connection.call(1, "exchange.declare", exchange=exchange, type="topic", durable=True)
+
+    def bind() -> str | None:
+        """Warren promises nothing if it has given up waiting for the link, as it can on a slow machine."""
+        queue = subscribing.call(1, "queue.declare", queue="", exclusive=True).fields["queue"]
+        began = time.monotonic()
+        subscribing.call(1, "queue.bind", queue=queue, exchange=exchange, routing_key=key)
+        return str(queue) if time.monotonic() - began < BIND_WAIT_S else None
+
+    with subscriber.connected() as subscribing, publisher.connected() as publishing:
+        declare(subscribing)
+        queue = kit.wait_for("a binding gets its reply in time", bind, 120)
+        declare(publishing)
+        announce(publishing, exchange, key, kit.numbered(count), message_id=key)
+        events = kit.consume(subscribing, queue, count, timeout=60 * kit.busyness())
+    assert sorted(kit.bodies_of(events)) == sorted(kit.numbered(count))
+    assert {(event.fields["routing_key"], event.properties["message_id"]) for event in events} == {(key, key)}
 
 
 @contextlib.contextmanager

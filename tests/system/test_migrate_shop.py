@@ -1,6 +1,7 @@
 """A whole application moves from RabbitMQ to Warren while it is working. shop.py has its services."""
 
 import contextlib
+import itertools
 import os
 import random
 
@@ -8,7 +9,7 @@ import pytest
 
 import kit
 import shop
-from migrate_kit import pair
+from migrate_kit import new_subscriber_hears, pair
 
 SEED = int(os.environ.get("WARREN_SEED", "72"))
 CATCH_UP_S = 90
@@ -16,7 +17,7 @@ CATCH_UP_S = 90
 
 class Move:
     def __init__(self, both, folder):
-        self.both, self.random = both, random.Random(SEED)
+        self.both, self.random, self.offers = both, random.Random(SEED), itertools.count()
         self.services, self.senders = shop.services(folder)
         self.addresses = {both.rabbit: [("127.0.0.1", both.rabbit.amqp_port)],
                           both.warren: [(node.host, node.amqp_port) for node in both.cluster.nodes]}
@@ -58,6 +59,14 @@ class Move:
         for name, count in before.items():
             kit.wait_for(f"{name} makes progress (seed {SEED})", lambda: len(self.services[name].numbers) > count, CATCH_UP_S, 0.2)
 
+    def assert_new_subscribers_hear(self):
+        """A temporary subscriber binds on each broker, and at once expects the other broker's events."""
+        rabbit, warren = self.both.rabbit, self.both.warren
+        kit.wait_for("the link runs", lambda: [(link["state"], link["has_listing"]) for link in
+                                               warren.api.get("/api/shovels/warren-migration")] == [("running", True)], CATCH_UP_S, 0.2)
+        for subscriber, publisher in ((rabbit, warren), (warren, rabbit)):
+            new_subscriber_hears(subscriber, publisher, f"offer.{next(self.offers)}", "shop")
+
     def kill_link_node(self):
         name = self.both.warren.api.get("/api/shovels/warren-migration")[0]["node"]
         victim, = (node for node in self.both.cluster.nodes if node.get_json("/api/overview")["node"] == name)
@@ -89,6 +98,7 @@ def migrate_shop(version, folder):
                 for name in run.shuffled(rabbit)[:len(run.services) // 2]:
                     run.move(name, warren)
                     run.assert_working()
+                    run.assert_new_subscribers_hear()
                 assert "run this command again" in both.migrate("rollback")
             for name in run.shuffled(warren):
                 run.move(name, rabbit)
@@ -106,6 +116,7 @@ def migrate_shop(version, folder):
                     run.move(name, warren)
                     kills.get(name, lambda: None)()
                     run.assert_working()
+                    run.assert_new_subscribers_hear()
                 both.await_no_clients(rabbit)
                 assert "no message is left" in both.migrate("finish")
             both.assert_no_migration()

@@ -11,7 +11,7 @@ import types
 import pytest
 
 import kit
-from migrate_kit import EVERYTHING, QUORUM, Side, pair, path_of
+from migrate_kit import EVERYTHING, QUORUM, Side, announce, new_subscriber_hears, pair, path_of
 
 OWN = "warren-migration"
 PROPERTIES = {"content_type": "text/plain", "headers": {"list": [1, "two"], "table": {"a": True}}, "message_id": "7", "priority": 3,
@@ -215,6 +215,18 @@ def subscribers_get_events(both):
             assert receive(connection).body == b"for no queue of that name" and not ready(subscriber, f"event{number}.taken")
             connection.call(1, "queue.unbind", queue=queue, exchange="amq.topic", routing_key=f"event{number}.*")
             kit.wait_for("the proxy is unbound", lambda: not any(one["source"] for one in publisher.api.get(path)), NOTICE_S)
+
+
+def new_subscribers_miss_nothing(both):
+    """They get no message from before the link's last listing. The burst exceeds what the link holds of the history."""
+    with both.warren.connected() as connection:
+        announce(connection, "amq.topic", "first.seconds", [b"old"])
+    await_listing(both, "the old message")
+    listed_ms = status(both)["clock_ms"]
+    kit.wait_for("the history has passed it", lambda: status(both)["bridged_ms"] > listed_ms, NOTICE_S)
+    for publisher, subscriber in reversed(directions(both)):
+        new_subscriber_hears(subscriber, publisher, "first.seconds", count=1500)
+        new_subscriber_hears(subscriber, publisher, "novel", f"new on {subscriber.name}")
 
 
 def new_bindings_count_where_the_queue_is_read(both):
@@ -455,7 +467,7 @@ def everyday(version, **definition):
                   delayed_messages_stay, a_queue_declared_on_rabbitmq_lives, a_queue_declared_in_warren_lives,
                   unread_queues_get_their_messages, a_full_queue_refuses_the_other_brokers_publishers,
                   routes_through_fanout_exchanges_are_bridged, an_application_unbinds_when_it_moves,
-                  a_full_queue_dead_letters_no_moved_message)
+                  a_full_queue_dead_letters_no_moved_message, new_subscribers_miss_nothing)
         with concurrent.futures.ThreadPoolExecutor(len(checks)) as pool:
             futures = [pool.submit(check, both) for check in checks]
         print(*(f"{check.__name__}: {future.exception()!r}" for check, future in zip(checks, futures)), status(both), sep="\n")
@@ -507,9 +519,23 @@ def test_listings_fit_the_memory():
             server.shutdown()
 
 
+def clients_work_without_rabbitmq(warren):
+    """A binding gets its reply, a mandatory message is returned although the history has it, and no policy applies to the history."""
+    history = path_of("queues", "/", f"{OWN}.history")
+    warren.api.put("/api/policies/%2F/all", {"pattern": ".*", "definition": {"dead-letter-exchange": "amq.fanout"}})
+    kit.wait_for("the link has a history", lambda: warren.api.find(history))
+    with warren.connected() as connection:
+        bind_new(connection, "bound")
+        connection.publish(1, "amq.direct", "nowhere", b"unroutable", mandatory=True)
+        connection.flush()
+        assert connection.poll(kit.PATIENCE * kit.busyness()).name == "basic.return"
+    kit.wait_for("the history has the message", lambda: warren.api.get(history)["messages"] == 1)
+    assert not warren.api.get(history).get("policy")
+
+
 @pytest.mark.extended
 def test_expiring_queue_outlives_an_outage():
-    """A link that cannot reach RabbitMQ keeps Warren's copy of an expiring queue, which may be in use there"""
+    """A link that cannot reach RabbitMQ keeps Warren's copy of an expiring queue, which may be in use there, and stops no client"""
     with kit.cluster(1, settings={"cluster.groups": 4}) as cluster, socket.socket() as refusing:
         refusing.bind(("127.0.0.1", 0))
         node, port = cluster.nodes[0], refusing.getsockname()[1]
@@ -517,6 +543,7 @@ def test_expiring_queue_outlives_an_outage():
                                      rabbit=Side("down", f"http://127.0.0.1:{port}", port, 0))
         write_link(both)
         kit.wait_for("the link has started", lambda: status(both).get("listing_error"))
+        clients_work_without_rabbitmq(both.warren)
         for vhost, expires_ms in (("/", EXPIRES_MS), (OWN, EXPIRES_MS + 2000)):
             both.warren.api.put(path_of("permissions", vhost, "guest"), EVERYTHING)
             both.warren.api.put(path_of("queues", vhost, "idle"), {"durable": True, "arguments": {"x-expires": expires_ms}})

@@ -17,6 +17,7 @@ import amqp  # noqa: E402
 
 OWN_NAME = "warren-migration"   # of the migration's vhost on Warren, and of its user and operator policy on RabbitMQ
 LINK_PREFIX = f"{OWN_NAME}."    # of the queues and exchanges that the link creates on both brokers
+HISTORY = f"{LINK_PREFIX}history"   # the queue with copies of what was recently published in Warren
 MQTT_QUEUES = "mqtt-subscription-"
 SERVER_NAME = "server_name_indication"  # a parameter of an AMQP URL
 PROBE_S = 5.0   # for RabbitMQ to accept a connection. At its limit, version 3.10 lets new connections wait.
@@ -103,7 +104,9 @@ class Broker:
         return queues
 
     def link_queues(self) -> dict[Key, Item]:
-        return {key_of(queue): queue for queue in self.listing("/api/queues?columns=name,vhost,type,messages") if is_link_object(queue)}
+        """Leaves out the history, which has only copies."""
+        return {key_of(queue): queue for queue in self.listing("/api/queues?columns=name,vhost,type,messages")
+                if is_link_object(queue) and queue["name"] != HISTORY}
 
     def vhost_names(self) -> list[str]:
         return [vhost["name"] for vhost in self.api.get("/api/vhosts?columns=name") if self.covers(vhost["name"])]

@@ -5,6 +5,7 @@
 #include "node/protocols/rules/object_budget.h"
 #include "node/protocols/rules/publish_internal.h"
 #include "router/jms.h"
+#include "router/migration.h"
 #include "router/policy.h"
 #include "router/route_limit.h"
 
@@ -23,6 +24,10 @@ struct publish_cache {
     struct cached_name exchange, routing_key, mqtt_topic;
     struct route route;
     uint64_t random; /* 0: not drawn yet. */
+
+    uint64_t history_version;           /* of the topology for which `history` is valid */
+    const struct queue_record *history; /* NULL: The vhost is not being migrated. */
+    bool is_replay;                     /* The last message came from the history. */
 };
 
 static inline bool name_is(const struct cached_name *cached, struct slice name)
@@ -247,6 +252,7 @@ static enum rule_result prepare_routed(struct publisher *publisher, const struct
     const struct amqp_properties_brief *brief = request->brief;
     uint64_t ttl_ms = UINT64_MAX;
     if (!publisher->cache) publisher->cache = mem_zalloc(sizeof *publisher->cache);
+    publisher->cache->is_replay = false;
     enum rule_result result = check_permissions(publisher, request, now_ms, refusal);
     if (result == RULE_DONE) result = find_route(publisher, request, marks, refusal);
     if (result == RULE_DONE && (brief->flags & PUBLISH_INSPECTED_PROPERTIES))
@@ -280,10 +286,22 @@ static enum rule_result prepare_half_decision(const struct principal *p, const s
     return publish_check_reply_to(request, refusal);
 }
 
+static enum rule_result prepare_replay(struct publisher *publisher, const struct publish_request *request,
+                                       struct publish_plan *plan)
+{
+    if (!publisher->cache) publisher->cache = mem_zalloc(sizeof *publisher->cache);
+    publisher->cache->topology_version = 0;
+    publisher->cache->is_replay = true;
+    *plan = (struct publish_plan){.half.verb = AMQP_HALF_NONE};
+    return publish_history_replay(publisher->principal, request, &publisher->cache->route, &plan->message);
+}
+
 enum rule_result publish_prepare(struct publisher *publisher, const struct publish_request *request, uint64_t now_ms,
                                  struct publish_plan *plan, struct refusal *refusal)
 {
     struct principal *p = publisher->principal;
+    if (p->kind == PRINCIPAL_NODE && slice_is(request->exchange, MIGRATION_HISTORY_EXCHANGE))
+        return prepare_replay(publisher, request, plan);
     struct slice headers = request->brief->headers;
     const struct amqp_marks *marks = headers.size && amqp_marks_find(headers, &plan->marks) ? &plan->marks : NULL;
     enum rule_result result = RULE_DONE;
@@ -348,8 +366,7 @@ static void count_unroutable(struct publisher *publisher, uint16_t exchange, boo
     if (counts) *(returned ? &counts->returned : &counts->dropped) += 1;
 }
 
-/* Returns the number of groups that have got the message. The copy for a trace is no part of a transaction. */
-static unsigned send_to_groups(struct publisher *publisher, const struct outgoing *message, uint64_t tag)
+unsigned publish_send_to_groups(struct publisher *publisher, const struct outgoing *message, uint64_t tag)
 {
     const struct backend *backend = publisher->principal->backend;
     if (publisher->holds) backend->hold(backend->self, publisher->channel, true);
@@ -358,16 +375,40 @@ static unsigned send_to_groups(struct publisher *publisher, const struct outgoin
     return groups;
 }
 
+static void keep_in_history(struct publisher *publisher, const struct outgoing *message)
+{
+    struct publish_cache *cache = publisher->cache;
+    const struct topology *topology = access_topology(publisher->principal);
+    if (cache->history_version != topology_version(topology)) {
+        cache->history_version = topology_version(topology);
+        cache->history = migration_history(topology, access_vhost(publisher->principal));
+    }
+    if (!cache->history) return;
+    /* The message of a transaction has a copy of the route that was found when it arrived. */
+    publish_history_keep(publisher, cache->history, message,
+                         message->route == &cache->route ? topology_index(topology) : 0);
+}
+
+/* The message was counted and traced when it was first published. */
+static bool send_replay(struct publisher *publisher, const struct outgoing *message, uint64_t now_ms)
+{
+    uint64_t tag = confirms_add(&publisher->confirms, now_ms, (uint32_t)message->publish.content.body.size, 0, false);
+    unsigned groups = message->route->count ? publish_send_to_groups(publisher, message, tag) : 0;
+    return tag && confirms_expect(&publisher->confirms, tag, groups);
+}
+
 bool publish_send(struct publisher *publisher, const struct outgoing *message, uint64_t now_ms)
 {
     const struct route *route = message->route;
+    if (publisher->cache && publisher->cache->is_replay) return send_replay(publisher, message, now_ms);
     uint16_t exchange = count_publish(publisher, message);
     uint64_t tag = 0;
     if (!publisher->holds)
         tag = confirms_add(&publisher->confirms, now_ms, (uint32_t)message->publish.content.body.size, exchange,
                            message->publish.half != NULL);
-    unsigned groups = route->count || route->store_count ? send_to_groups(publisher, message, tag) : 0;
-    if (publisher->principal->traced) publish_trace(publisher, message);
+    unsigned groups = route->count || route->store_count ? publish_send_to_groups(publisher, message, tag) : 0;
+    if (publisher->cache && message->publish.content.exchange.size) keep_in_history(publisher, message);
+    if (publisher->principal->traced) publish_trace(publisher, message); /* That copy is no part of a transaction. */
     if (route_goes_nowhere(route)) count_unroutable(publisher, exchange, message->mandatory);
     return tag && confirms_expect(&publisher->confirms, tag, groups);
 }

@@ -17,6 +17,21 @@ enum rule_result publish_check_keys(struct principal *p, struct slice exchange, 
 enum rule_result publish_find_route(struct principal *p, const struct route_query *query, struct route *route,
                                     struct refusal *refusal);
 
+/* Returns the number of groups that have got the message. It joins the publisher's transaction, if there is one. */
+unsigned publish_send_to_groups(struct publisher *publisher, const struct outgoing *message, uint64_t tag);
+
+/* --- publish_history.c --- */
+
+/* Sends a copy of `message` to the vhost's `history`. The publisher's confirm does not wait for the copy. The message was
+ * routed by a topology with at least this `index`. */
+void publish_history_keep(struct publisher *publisher, const struct queue_record *history, const struct outgoing *message,
+                          uint64_t index);
+
+/* Plans a copy that a migration link has taken from the history. It goes to the proxies that its message has missed, and
+ * is never refused. `message` borrows from `route` and from the request. */
+enum rule_result publish_history_replay(struct principal *p, const struct publish_request *request, struct route *route,
+                                        struct outgoing *message);
+
 /* --- publish_properties.c --- */
 
 /* A message with none of these properties has nothing to be checked or rewritten. */

@@ -254,6 +254,7 @@ enum question_kind {
     QUESTION_MQTT,         /* node/queue/machine/mqtt_command.h */
     QUESTION_KAFKA_GROUP,  /* node/queue/machine/kafka_group_command.h */
     QUESTION_OWNER,        /* a queue declare, while it waits for another connection's queue to go (owners.c) */
+    QUESTION_BINDING,      /* a binding, while it waits for a migration link (binding_waits.c) */
 };
 
 struct question {
@@ -264,7 +265,7 @@ struct question {
     uint64_t number;
     uint32_t era; /* of the topology when it was asked */
     uint64_t deadline_ms;
-    struct list port_link;   /* port.questions, ports.behind or ports.policy_waits */
+    struct list port_link;   /* port.questions, ports.behind, ports.policy_waits or ports.binding_waits */
     uint64_t topology_index; /* REFRESH: answered when this shard's copy has come so far */
     struct list broker_link; /* ports.questions, by deadline */
     struct list ahead_link;  /* backend_channel.ahead; empty: it is the channel's one question */
@@ -311,8 +312,16 @@ void question_declare_ahead(struct broker *b, struct backend_channel *c, const s
 void question_ask_again(struct question *q);
 void question_claim(struct port *p, uint64_t queue); /* a client declares it: before the command that is answered */
 void question_change_again(struct question *q);      /* the same change, and its answer counts */
+void question_finish(struct question *q, const struct backend_reply *reply); /* It frees the question. */
 void questions_tick(struct broker *b);
 void questions_look_at_topology(struct broker *b); /* it has changed */
+
+/* ---------------------------------------------------------------- binding_waits.c */
+
+/* Call it when a change has succeeded. Returns true if it is a binding whose reply is given later. */
+bool binding_wait_begin(struct question *q);
+void binding_waits_look_at_topology(struct broker *b);
+void binding_waits_tick(struct broker *b);
 
 /* ---------------------------------------------------------------- owners.c */
 
@@ -394,6 +403,8 @@ struct ports {
     uint32_t counter; /* of the last one that was opened */
     uint64_t token_counter;
     struct list questions;
+    struct list binding_waits;      /* struct question, by deadline */
+    uint64_t binding_waits_version; /* of the registry, when they were last checked */
     struct list policy_waits; /* struct question, which asks again at the next tick whether a leader lags */
     struct list behind; /* struct question, which waits for the topology */
     struct list connections;

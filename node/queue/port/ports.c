@@ -33,6 +33,7 @@ void ports_open(struct broker *b)
     list_init(&ports->questions);
     list_init(&ports->behind);
     list_init(&ports->policy_waits);
+    list_init(&ports->binding_waits);
     list_init(&ports->connections);
     list_init(&ports->deletion_watchers);
     list_init(&ports->owners_asked);
@@ -48,6 +49,7 @@ void ports_close(struct broker *b)
 {
     struct ports *ports = b->ports;
     LIST_FOR_SAFE(&ports->questions, link) question_free(LIST_ITEM(link, struct question, broker_link));
+    LIST_FOR_SAFE(&ports->binding_waits, link) question_free(LIST_ITEM(link, struct question, port_link));
     for (uint32_t g = 0; g < b->params.group_count; g++)
         LIST_FOR_SAFE(&ports->of_group[g], link) port_free(LIST_ITEM(link, struct port, group_link));
     events_close(b);
@@ -75,6 +77,7 @@ void ports_close(struct broker *b)
 void ports_tick(struct broker *b)
 {
     questions_tick(b);
+    binding_waits_tick(b);
     orphans_tick(b);
     closing_ports_tick(b);
     disk_credit_tick(b);
@@ -199,6 +202,7 @@ static void look_at_connections(struct broker *b)
 void ports_topology_changed(struct broker *b, bool deletes)
 {
     questions_look_at_topology(b);
+    binding_waits_look_at_topology(b);
     look_at_connections(b);
     events_topology_changed(b);
     b->ports->orphans_wanted |= deletes;

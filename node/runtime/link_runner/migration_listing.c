@@ -163,7 +163,7 @@ static void finish(struct migrations *all, uint64_t now_ms)
         limit_catalog(all, f->worker);
         migration_report_listing(f->worker->migration, replies, f->error[0] ? f->error : NULL, f->began_ms, now_ms);
         /* A new queue gets its proxy only once a listing of Warren has shown that it is absent there. */
-        if (c->queues.count > queue_count) all->topology_version = UINT64_MAX;
+        if (c->queues.count > queue_count) all->topology_index = UINT64_MAX;
         f->worker->listing_ms = f->error[0] ? now_ms + LISTING_RETRY_MS : f->began_ms + LISTING_MS;
     }
     release(all);

@@ -41,7 +41,7 @@ struct walk {
     uint64_t nodes, now_ms;
     struct map_str vhosts; /* struct watched_vhost by name */
     uint64_t cursor, walked;
-    bool has_more;
+    bool has_more, has_listed;
     struct buf saved_polls; /* this node's parameter */
 };
 
@@ -73,7 +73,7 @@ static void list_objects(struct walk *w, const struct topology *t)
     for (uint64_t cursor = 0; (q = topology_next_queue(t, &cursor)); w->walked++)
         if ((m = link_of(w, q->vhost))) migration_list_queue(m, q->name, q->id, presence_of(q));
     for (uint64_t cursor = 0; (e = topology_next_exchange(t, &cursor)); w->walked++)
-        if ((m = link_of(w, e->vhost))) catalog_add_exchange(migration_catalog(m), MIGRATION_WARREN, e->name, e->type);
+        if ((m = link_of(w, e->vhost))) migration_list_exchange(m, e);
     for (uint64_t cursor = 0; topology_next_binding(t, &cursor, &b); w->walked++) {
         struct listed_binding listed = {b.source, b.destination, b.routing_key, b.arguments};
         if (!(m = link_of(w, b.vhost))) continue;
@@ -86,17 +86,22 @@ static void list_topology(struct shard *s, void *arg)
 {
     struct walk *w = arg;
     struct migrations *all = &w->runner->migrations;
-    const struct watched_vhost *v;
+    const struct topology *t = topology_of(s);
     /* The time of a listing tells the link which of its own changes the listing has, so an idle cluster is listed too. */
-    if (all->list_ms && all->topology_version == topology_version(topology_of(s)) &&
-        w->now_ms < all->list_ms + RELIST_MS)
-        return;
-    all->topology_version = topology_version(topology_of(s));
+    if (all->list_ms && all->topology_index == topology_index(t) && w->now_ms < all->list_ms + RELIST_MS) return;
+    all->topology_index = topology_index(t);
+    LIST_FOR(&all->workers, link) {
+        struct migration_worker *worker = LIST_ITEM(link, struct migration_worker, link);
+        struct slice vhost = slice_str(migration_definition(worker->migration)->vhost);
+        if (link_of(w, vhost) != worker->migration) continue;
+        worker->binding_index = migration_binding_index(t, vhost);
+        migration_begin_listing(worker->migration, topology_index(t), worker->binding_index, w->now_ms);
+    }
+    list_objects(w, t);
+    const struct watched_vhost *v;
     for (size_t at = 0; (v = map_str_next(&w->vhosts, &at, NULL));)
-        if (v->migration) catalog_begin(migration_catalog(v->migration), MIGRATION_WARREN, w->now_ms);
-    list_objects(w, topology_of(s));
-    for (size_t at = 0; (v = map_str_next(&w->vhosts, &at, NULL));)
-        if (v->migration) catalog_end(migration_catalog(v->migration), MIGRATION_WARREN);
+        if (v->migration) migration_end_listing(v->migration);
+    w->has_listed = true;
     all->list_ms = w->now_ms + w->walked / WALKED_PER_MS;
 }
 
@@ -285,7 +290,7 @@ static void count_queues(struct walk *w)
     save_polls(w);
 }
 
-void migration_watch_turn(struct runner *r, uint64_t nodes)
+static void watch(struct runner *r, uint64_t nodes, bool counts_anyway)
 {
     struct migrations *all = &r->migrations;
     struct walk w = {.runner = r, .nodes = nodes, .now_ms = loop_now_ms(r->worker_host.loop)};
@@ -303,10 +308,20 @@ void migration_watch_turn(struct runner *r, uint64_t nodes)
     }
     if (!list_empty(&all->workers) && w.now_ms >= all->list_ms)
         shard_call_any(node_shard(r->node, 0), list_topology, &w);
-    if (w.now_ms >= all->count_ms) count_queues(&w);
+    if (w.now_ms >= all->count_ms && (counts_anyway || w.has_listed)) count_queues(&w);
     map_str_close(&w.vhosts);
     buf_close(&w.saved_polls);
     mem_free(vhosts);
+}
+
+void migration_watch_turn(struct runner *r, uint64_t nodes)
+{
+    watch(r, nodes, true);
+}
+
+void migration_watch_changes(struct runner *r, uint64_t nodes)
+{
+    watch(r, nodes, false);
 }
 
 void migration_watch_close(struct migrations *all)

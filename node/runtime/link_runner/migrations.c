@@ -13,6 +13,8 @@
 #include "router/migration.h"
 
 enum { STATUS_MS = 500, STATUS_BYTES_PER_MS = 300, HOMES_MS = 2000 };
+/* An application makes its bindings one after another, and waits for the link each time. */
+enum { QUICK_TURN_MS = 10, QUICK_TURNS_MS = 1000 /* after the last new binding */ };
 
 static const struct plan_item *item_of(const struct migration_worker *w)
 {
@@ -170,6 +172,8 @@ void migrations_init(struct migrations *all)
 void migrations_close(struct runner *r)
 {
     LIST_FOR_SAFE(&r->migrations.workers, link) close_worker(LIST_ITEM(link, struct migration_worker, link));
+    if (r->migrations.quick_timer) loop_timer_close(r->migrations.quick_timer, NULL, NULL);
+    r->migrations.quick_timer = NULL;
     migration_listing_close(&r->migrations);
     migration_watch_close(&r->migrations);
     plan_close(&r->migrations.plan);
@@ -241,6 +245,42 @@ static bool save_homes(struct migration_worker *w)
     return has_changed;
 }
 
+/* Releases the clients that wait for their bindings. Each saving raises the index, so only a binding is a reason for one. */
+static void save_progress(struct migration_worker *w)
+{
+    struct buf value = {0};
+    char name[TOPOLOGY_NAME_MAX];
+    uint64_t index = u64_max(migration_progress_index(w->migration), 1);
+    if (w->stop_ms || (w->bridged_index && w->binding_index <= w->bridged_index)) return;
+    w->runner->migrations.quick_until_ms = now_of(w->runner) + QUICK_TURNS_MS;
+    if (index <= w->bridged_index) return;
+    migration_put_bridged(&value, item_of(w)->name, index);
+    if (migrations_save(w->runner, migration_bridged_name(slice_str(item_of(w)->upstream), name), buf_slice(&value)))
+        w->bridged_index = index;
+    else w->runner->migrations.quick_until_ms = 0;
+    buf_close(&value);
+}
+
+static void on_quick_turn(void *self);
+
+static void turn_workers(struct runner *r)
+{
+    struct migrations *all = &r->migrations;
+    LIST_FOR(&all->workers, link) turn(LIST_ITEM(link, struct migration_worker, link));
+    LIST_FOR(&all->workers, link) save_progress(LIST_ITEM(link, struct migration_worker, link));
+    if (now_of(r) >= all->quick_until_ms) return;
+    if (!all->quick_timer) all->quick_timer = loop_timer_open(r->worker_host.loop, on_quick_turn, r);
+    loop_timer_start(all->quick_timer, QUICK_TURN_MS, 0);
+}
+
+static void on_quick_turn(void *self)
+{
+    struct runner *r = self;
+    if (r->stopping) return;
+    migration_watch_changes(r, r->migrations.nodes);
+    turn_workers(r);
+}
+
 void migrations_turn(struct runner *r, uint64_t nodes)
 {
     struct migrations *all = &r->migrations;
@@ -249,9 +289,10 @@ void migrations_turn(struct runner *r, uint64_t nodes)
         if (runner_is_owner(r, item, nodes) && !find_worker(r, item) && runner_has_settled(r, item, now_of(r)))
             start(r, item);
     }
-    migration_watch_turn(r, nodes);
+    all->nodes = nodes;
     migration_listing_turn(all, now_of(r));
-    LIST_FOR(&all->workers, link) turn(LIST_ITEM(link, struct migration_worker, link));
+    migration_watch_turn(r, nodes);
+    turn_workers(r);
     LIST_FOR(&all->workers, link)
         if (save_homes(LIST_ITEM(link, struct migration_worker, link))) break;
 }

@@ -28,14 +28,19 @@ struct migration_worker {
     uint64_t status_ms;       /* when that is renewed */
     uint64_t homes, homes_ms; /* a hash of the saved homes, and when they are compared again */
     uint64_t listing_ms;      /* when RabbitMQ is to be listed again */
+    uint64_t binding_index;   /* migration_binding_index() at Warren's last listing */
+    uint64_t bridged_index;   /* the saved result of migration_progress_index(); 0: none yet */
 };
 
 struct migrations {
     struct plan
         plan; /* all links of the cluster; an item's `upstream` is the migrated vhost, and `progress` has its homes */
     struct list workers;
+    uint64_t nodes;                 /* as of the last turn */
+    struct loop_timer *quick_timer; /* for the turns in between, while clients are binding; or NULL */
+    uint64_t quick_until_ms;
     /* migration_watch.c */
-    uint64_t topology_version, list_ms, count_ms, polls_ms;
+    uint64_t topology_index, list_ms, count_ms, polls_ms;
     struct map_u64 polls; /* struct queue_polls by the ID of the queue */
     uint64_t polls_round;
     /* migration_listing.c */
@@ -67,6 +72,8 @@ void migrations_close(struct runner *r);
 
 /* Tells the links of this cluster's queues. If another node runs a link, tells that node what it cannot see. */
 void migration_watch_turn(struct runner *r, uint64_t nodes);
+/* Does the same only if the topology has changed. */
+void migration_watch_changes(struct runner *r, uint64_t nodes);
 void migration_watch_close(struct migrations *all);
 
 /* --- migration_listing.c --- */

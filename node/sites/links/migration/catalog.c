@@ -36,12 +36,19 @@ void catalog_init(struct catalog *c, struct migration *migration)
     list_init(&c->exchange_bindings);
 }
 
+static void free_exchange(struct catalog *c, struct known_exchange *e)
+{
+    catalog_set_declaration(c, e, slice_of(NULL, 0));
+    c->bytes -= bytes_of_exchange(e->name);
+    mem_free(e);
+}
+
 void catalog_close(struct catalog *c)
 {
     struct known_exchange *e;
     LIST_FOR_SAFE(&c->binding_list, link) catalog_forget_binding(c, LIST_ITEM(link, struct known_binding, link));
     LIST_FOR_SAFE(&c->queue_list, link) catalog_forget_queue(c, LIST_ITEM(link, struct known_queue, link));
-    for (size_t at = 0; (e = map_str_next(&c->exchanges, &at, NULL));) mem_free(e);
+    for (size_t at = 0; (e = map_str_next(&c->exchanges, &at, NULL));) free_exchange(c, e);
     map_str_close(&c->queues);
     map_str_close(&c->exchanges);
     map_str_close(&c->bindings);
@@ -159,10 +166,16 @@ static struct known_exchange *find_exchange(struct catalog *c, struct slice name
     e = mem_zalloc(sizeof *e + name.size);
     c->bytes += bytes_of_exchange(name);
     uint8_t *at = (uint8_t *)(e + 1);
+    e->migration = c->migration;
     e->name = slice_copy_to(&at, name);
     list_init(&e->bindings);
     map_str_set(&c->exchanges, e->name, e);
     return e;
+}
+
+void catalog_set_declaration(struct catalog *c, struct known_exchange *e, struct slice declaration)
+{
+    replace_name(c, &e->declaration, declaration);
 }
 
 uint64_t catalog_cost_of_exchange(const struct catalog *c, struct slice name)
@@ -255,8 +268,11 @@ void catalog_forget_binding(struct catalog *c, struct known_binding *b)
 
 void catalog_begin(struct catalog *c, enum migration_side side, uint64_t began_ms)
 {
-    c->listings[side].number++;
-    c->listings[side].began_ms = began_ms;
+    struct catalog_listing *l = &c->listings[side];
+    l->number++;
+    l->previous_ms = l->began_ms;
+    l->previous_index = l->index;
+    l->began_ms = began_ms;
 }
 
 struct queue_side *catalog_add_queue(struct catalog *c, enum migration_side side, struct slice name,
@@ -294,7 +310,12 @@ static void add_binding(struct catalog *c, enum migration_side side, const struc
     if (!is_bridged(real.exchange)) return;
     struct binding_side *s = &find_binding(c, &real)->at[side];
     const struct catalog_listing *l = &c->listings[side];
-    if (!is_of_proxy && (!s->listed || s->listed + 1 < l->number)) s->since_ms = l->began_ms;
+    if (!is_of_proxy && (!s->listed || s->listed + 1 < l->number)) {
+        s->since_ms = l->began_ms;
+        s->absent_ms = l->previous_ms;
+        s->absent_index = l->previous_index;
+    }
+    s->binding->source->additions++;
     *(is_of_proxy ? &s->proxy.listed : &s->listed) = l->number;
     if (!is_of_proxy) s->first_hop = first_hop;
     if (is_of_proxy || !slice_equal(real.key, real.queue) || queue_is_pair(s->binding->queue)) return;
@@ -312,6 +333,7 @@ void catalog_add_binding(struct catalog *c, enum migration_side side, const stru
 struct exchange_binding {
     struct list link;
     struct listed_binding listed;
+    uint64_t additions; /* of its destination, when it was last followed */
 };
 
 void catalog_add_exchange_binding(struct catalog *c, const struct listed_binding *binding)
@@ -320,6 +342,7 @@ void catalog_add_exchange_binding(struct catalog *c, const struct listed_binding
     struct exchange_binding *b = mem_alloc(sizeof *b + binding->exchange.size + binding->queue.size +
                                            binding->key.size + binding->arguments.size);
     uint8_t *at = (uint8_t *)(b + 1);
+    b->additions = UINT64_MAX;
     b->listed.exchange = slice_copy_to(&at, binding->exchange);
     b->listed.queue = slice_copy_to(&at, binding->queue);
     b->listed.key = slice_copy_to(&at, binding->key);
@@ -328,18 +351,21 @@ void catalog_add_exchange_binding(struct catalog *c, const struct listed_binding
 }
 
 /* Returns true if the listing has got a route that it lacked. */
-static bool add_routes_through(struct catalog *c, enum migration_side side, const struct listed_binding *binding)
+static bool add_routes_through(struct catalog *c, enum migration_side side, struct exchange_binding *hop_binding)
 {
+    const struct listed_binding *binding = &hop_binding->listed;
     struct known_exchange *source = map_str_get(&c->exchanges, binding->exchange);
     struct known_exchange *e = map_str_get(&c->exchanges, binding->queue);
     struct listed_binding route = *binding;
     bool has_added = false;
     if (!e || !catalog_lists(c, side, e->listed[side]) || !e->is_fanout[side]) return false;
-    if (!source || !source->is_standard[side]) return false;
+    if (!source || !source->is_standard[side] || hop_binding->additions == e->additions) return false;
+    hop_binding->additions = e->additions;
     uint64_t hop = hash_slice(identity_of(c, binding)) | 1;
     map_u64_set(&c->listings[side].hops, hop, c);
     LIST_FOR(&e->bindings, link) {
         const struct known_binding *onward = LIST_ITEM(link, struct known_binding, in_exchange);
+        if (++c->listings[side].route_steps > CATALOG_ROUTE_STEPS_MAX) break;
         if (!catalog_lists(c, side, onward->at[side].listed)) continue;
         route.queue = onward->queue->name;
         const struct known_binding *known = map_str_get(&c->bindings, identity_of(c, &route));
@@ -359,11 +385,12 @@ static void add_routes(struct catalog *c, enum migration_side side)
 {
     bool has_added = true;
     c->listings[side].lacks_routes = false;
+    c->listings[side].route_steps = 0;
     map_u64_close(&c->listings[side].hops);
     for (unsigned pass = 0; has_added && pass < ROUTE_FANOUTS_MAX; pass++) {
         has_added = false;
         LIST_FOR(&c->exchange_bindings, link)
-            has_added |= add_routes_through(c, side, &LIST_ITEM(link, struct exchange_binding, link)->listed);
+            has_added |= add_routes_through(c, side, LIST_ITEM(link, struct exchange_binding, link));
     }
     LIST_FOR_SAFE(&c->exchange_bindings, link) mem_free(LIST_ITEM(link, struct exchange_binding, link));
     list_init(&c->exchange_bindings);
@@ -379,13 +406,12 @@ static void forget_unlisted_exchanges(struct catalog *c)
     struct known_exchange *e;
     struct map_str kept = {.seed = c->exchanges.seed};
     for (size_t at = 0; (e = map_str_next(&c->exchanges, &at, NULL));) {
-        if (e->binding_count || catalog_lists(c, MIGRATION_RABBITMQ, e->listed[MIGRATION_RABBITMQ]) ||
+        if (e->binding_count || e->is_declaring || catalog_lists(c, MIGRATION_RABBITMQ, e->listed[MIGRATION_RABBITMQ]) ||
             catalog_lists(c, MIGRATION_WARREN, e->listed[MIGRATION_WARREN])) {
             map_str_set(&kept, e->name, e);
             continue;
         }
-        c->bytes -= bytes_of_exchange(e->name);
-        mem_free(e);
+        free_exchange(c, e);
     }
     map_str_close(&c->exchanges);
     c->exchanges = kept;

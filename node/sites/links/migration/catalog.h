@@ -13,6 +13,9 @@
 #include "node/sites/links/migration/direction.h"
 #include "node/sites/links/migration/inflow.h"
 
+/* Each pair of a binding to a fanout exchange and a binding behind it is a step, which takes less than a microsecond. */
+enum { CATALOG_ROUTE_STEPS_MAX = 500000 };
+
 enum presence {
     PRESENCE_UNKNOWN,
     PRESENCE_ABSENT,
@@ -120,6 +123,7 @@ struct known_queue {
 };
 
 struct known_exchange {
+    struct migration *migration;
     struct slice name;
     uint64_t listed[MIGRATION_SIDES];
     bool is_fanout[MIGRATION_SIDES];
@@ -127,6 +131,12 @@ struct known_exchange {
     bool is_predictable; /* On RabbitMQ, it is a direct exchange that leads only to the known bindings. */
     struct list bindings;
     size_t binding_count;
+    uint64_t additions; /* counts the bindings that listings have entered for it */
+
+    /* The state of exchanges.c. */
+    struct slice declaration; /* the encoded method that would declare Warren's exchange; the catalog owns it */
+    bool is_auto_delete, is_declaring;
+    uint64_t asked_ms, declared_ms; /* when the link has last requested it on RabbitMQ, and last succeeded */
 };
 
 /* A binding of a queue or of its proxy. A route through fanout exchanges counts as one (catalog_add_exchange_binding()). */
@@ -140,6 +150,7 @@ struct known_binding {
         struct known_binding *binding;
         enum migration_side side;
         uint64_t listed, since_ms; /* of the queue's own binding: its last listing, and when it was first seen */
+        uint64_t absent_ms, absent_index; /* `began_ms` and `index` of the listing before that, or 0 */
         uint64_t first_hop;        /* of a route: the hash of its first binding between exchanges; otherwise 0 */
         struct own_object proxy;
     } at[MIGRATION_SIDES];
@@ -152,7 +163,10 @@ struct catalog {
     struct catalog_listing {
         uint64_t number; /* 0: there was none */
         uint64_t began_ms;
-        bool lacks_routes; /* Those through fanout exchanges would have exceeded `bytes_max`. */
+        uint64_t index;                       /* of Warren's topology; set it after catalog_begin() */
+        uint64_t previous_ms, previous_index; /* those two of the listing before */
+        bool lacks_routes;    /* Those through fanout exchanges would have exceeded `bytes_max`. */
+        uint64_t route_steps; /* The search for those routes ends beyond CATALOG_ROUTE_STEPS_MAX. */
         struct map_u64 hops; /* the set of the hashes of its bindings to fanout exchanges */
     } listings[MIGRATION_SIDES];
     struct list exchange_bindings; /* of the listing that is being entered */
@@ -179,6 +193,8 @@ void catalog_set_presence(struct queue_side *s, enum presence presence, uint64_t
 void catalog_set_expiry(struct queue_side *s, uint64_t expires_ms, uint64_t now_ms);
 /* Copies `limits`, and marks them as known. */
 void catalog_set_limits(struct catalog *c, struct queue_side *s, const struct queue_limits *limits);
+/* Copies the exchange's `declaration`. */
+void catalog_set_declaration(struct catalog *c, struct known_exchange *e, struct slice declaration);
 /* Records the queue's total of basic.get requests. A change shows that a client polls it. */
 void catalog_count_gets(struct queue_side *s, uint64_t gets, uint64_t now_ms);
 /* Records the queue's total of messages that were consumed, whether by clients or by a link. */

@@ -131,6 +131,14 @@ static void account(struct flow *f)
     f->problem[0] = 0;
 }
 
+static void discard(struct flow *f, uint64_t tag)
+{
+    uint16_t channel;
+    struct client *source = flow_source(f, &channel);
+    if (source) client_ack(source, channel, tag, false);
+    f->progress_ms = f->lane->now_ms;
+}
+
 /* Passes a message to the relay, and then takes over its blocks. Returns false if it has to wait for its address. */
 static bool hold(struct flow *f, uint64_t tag, uint64_t arrived_ms, const struct message_origin *delivered,
                  struct slice body, struct block_queue *blocks)
@@ -141,7 +149,8 @@ static bool hold(struct flow *f, uint64_t tag, uint64_t arrived_ms, const struct
     if (result == LANE_UNADDRESSABLE)
         undeliverable_add(&f->relay.undeliverable, (struct delivery){tag}, NULL, "its properties cannot be decoded",
                           l->now_ms);
-    if (result != LANE_ADDRESSED) return result == LANE_UNADDRESSABLE;
+    if (result == LANE_DISCARDED) discard(f, tag);
+    if (result != LANE_ADDRESSED) return result != LANE_ADDRESS_LATER;
     struct amqp_basic_publish publish = {
         .exchange = to->exchange, .routing_key = to->routing_key, .mandatory = l->address.is_mandatory};
     struct held_message *m = held_message_create(&publish, to->properties, body);
@@ -252,7 +261,7 @@ static bool is_stuck(const struct flow *f)
 static void return_if_stuck(struct flow *f)
 {
     const struct lane *l = f->lane;
-    bool takes_much = lane_is_full(l) && f->charged >= l->bytes / l->flows.count;
+    bool takes_much = !l->has_one_flow && lane_is_full(l) && f->charged >= l->bytes / l->flows.count;
     if ((f->is_wanted && !takes_much) || !is_stuck(f)) return;
     if (takes_much) f->prefetch = (uint16_t)u64_max(u64_min(flow_pending(f), f->prefetch) / PREFETCH_DIVISOR, 1);
     flow_fail(f, "the destination does not take its messages", slice_str(""));

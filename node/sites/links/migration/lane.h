@@ -63,8 +63,9 @@ struct flow {
     char problem[FLOW_PROBLEM_SIZE]; /* the last failure; empty once the flow works again */
 };
 
-enum lane_address_result { LANE_ADDRESSED, LANE_ADDRESS_LATER, LANE_UNADDRESSABLE };
-/* Addresses a message of `f`. After LANE_ADDRESS_LATER, each turn asks again, and the later messages of the flow wait. */
+enum lane_address_result { LANE_ADDRESSED, LANE_ADDRESS_LATER, LANE_UNADDRESSABLE, LANE_DISCARDED };
+/* Addresses a message of `f`. After LANE_ADDRESS_LATER, each turn asks again, and the later messages of the flow wait.
+ * After LANE_DISCARDED, the message is acknowledged and goes nowhere. */
 typedef enum lane_address_result lane_address(struct flow *f, const struct message_origin *delivered,
                                               uint64_t arrived_ms, struct address *address);
 
@@ -87,6 +88,7 @@ struct lane {
     struct link_connection source, dest;
     struct lane_reading reading;
     lane_address *addresser;
+    bool has_one_flow; /* Its owner may set this. Messages that fill the lane then hold up no others, and stay. */
     struct address address;
     struct map_u64 flows; /* by ID */
     struct list work;

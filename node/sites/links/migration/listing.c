@@ -233,6 +233,10 @@ int listing_read(struct catalog *c, const struct slice replies[static LISTING_PA
     for (struct list_reader r = {replies[LISTING_BINDINGS]}; next_item(&r);) read_binding(c, r.item);
     for (struct list_reader r = {replies[LISTING_QUEUES]}; next_item(&r);) read_queue(c, r.item, now_ms);
     catalog_end(c, MIGRATION_RABBITMQ);
+    for (const struct catalog_listing *l = c->listings; l < c->listings + MIGRATION_SIDES; l++)
+        if (l->route_steps > CATALOG_ROUTE_STEPS_MAX)
+            return err_set(err, ERR_INVALID, "the vhost has more than %d routes through fanout exchanges",
+                           CATALOG_ROUTE_STEPS_MAX);
     bool lacks_routes = c->listings[MIGRATION_RABBITMQ].lacks_routes || c->listings[MIGRATION_WARREN].lacks_routes;
     return lacks_routes ? refuse_size(c, err) : 0;
 }

@@ -17,7 +17,7 @@ void listing_put_path(struct buf *out, enum listing_part part, const char *vhost
 
 /* Enters the replies into the catalog. `began_ms` is from before the first request. Returns 0, or ERR_INVALID and the
  * reason; then the catalog is unchanged. That includes replies that would take it beyond its `bytes_max`. If only the
- * routes through fanout exchanges would, the catalog gets all the rest, and the result is the same error. */
+ * routes through fanout exchanges would, or are too many, the catalog gets all the rest, and the result is an error too. */
 int listing_read(struct catalog *c, const struct slice replies[static LISTING_PARTS], uint64_t began_ms,
                  uint64_t now_ms, struct err *err);
 /* Returns true if the reply for LISTING_CONNECTIONS, which may be empty, shows an application that uses AMQP 1.0. */

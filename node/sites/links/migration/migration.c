@@ -26,6 +26,9 @@ struct migration *migration_create(struct migration_definition *definition, cons
         lane_init(&m->lanes[side], &m->endpoints[side], &m->endpoints[migration_other(side)], lane_names[side],
                   migration_address);
     }
+    lane_init(&m->history.lane, &m->endpoints[MIGRATION_WARREN], &m->endpoints[MIGRATION_WARREN],
+              "Warren migration: history", history_address);
+    m->history.lane.has_one_flow = true;
     catalog_init(&m->catalog, m);
     homes_load(m, identity->homes);
     return m;
@@ -44,6 +47,7 @@ void migration_destroy(struct migration *m)
         lane_close(&m->lanes[side]);
         control_close(&m->controls[side]);
     }
+    lane_close(&m->history.lane);
     catalog_close(&m->catalog);
     charge_catalog(m, 0);
     homes_close(m);
@@ -96,20 +100,24 @@ static void review(struct migration *m)
     }
     m->proxy_count = proxy_count;
     memcpy(m->counted_queues, m->counting_queues, sizeof m->counted_queues);
+    bridging_begin(m);
     LIST_FOR_SAFE(&c->binding_list, link) {
         struct known_binding *b = LIST_ITEM(link, struct known_binding, link);
-        for (struct binding_side *s = b->at; s < b->at + MIGRATION_SIDES; s++) proxy_steer_binding(s);
+        for (struct binding_side *s = b->at; s < b->at + MIGRATION_SIDES; s++) bridging_note(s, proxy_steer_binding(s));
         if (is_unused_binding(c, b)) catalog_forget_binding(c, b);
     }
-    m->review_ms =
-        m->now_ms + u64_max(MIGRATION_REVIEW_MS, (c->queues.count + c->bindings.count) / MIGRATION_REVIEWS_PER_MS);
+    m->early_review_ms = m->now_ms + (c->queues.count + c->bindings.count) / MIGRATION_REVIEWS_PER_MS;
+    m->review_ms = u64_max(m->now_ms + MIGRATION_REVIEW_MS, m->early_review_ms);
 }
 
 void migration_turn(struct migration *m, uint64_t now_ms)
 {
     m->now_ms = now_ms;
     for (enum migration_side side = 0; side < MIGRATION_NEITHER; side++) m->lanes[side].now_ms = now_ms;
+    m->history.lane.now_ms = now_ms;
     if (now_ms >= m->review_ms) review(m);
+    history_steer(m);
+    lane_step(&m->history.lane, now_ms);
     charge_catalog(m, m->catalog.bytes);
     room_steer(m);
     for (enum migration_side side = 0; side < MIGRATION_NEITHER; side++) lane_step(&m->lanes[side], now_ms);
@@ -120,7 +128,7 @@ void migration_turn(struct migration *m, uint64_t now_ms)
 
 uint64_t migration_deadline_ms(const struct migration *m)
 {
-    uint64_t at = u64_min(m->review_ms, m->now_ms + MIGRATION_REVIEW_MS);
+    uint64_t at = u64_min(u64_min(m->review_ms, m->now_ms + MIGRATION_REVIEW_MS), lane_deadline_ms(&m->history.lane));
     for (enum migration_side side = 0; side < MIGRATION_NEITHER; side++)
         at = u64_min(
             at, u64_min(lane_deadline_ms(&m->lanes[side]), link_connection_deadline_ms(&m->controls[side].connection)));
@@ -135,7 +143,13 @@ void migration_stop(struct migration *m)
 
 bool migration_has_stopped(const struct migration *m)
 {
-    return lane_is_drained(&m->lanes[MIGRATION_RABBITMQ]) && lane_is_drained(&m->lanes[MIGRATION_WARREN]);
+    return lane_is_drained(&m->lanes[MIGRATION_RABBITMQ]) && lane_is_drained(&m->lanes[MIGRATION_WARREN]) &&
+           lane_is_drained(&m->history.lane);
+}
+
+uint64_t migration_progress_index(const struct migration *m)
+{
+    return m->progress.warren_index;
 }
 
 /* --- Reports of the host --- */
@@ -148,6 +162,19 @@ bool migration_wants_connections(const struct migration *m)
 struct catalog *migration_catalog(struct migration *m)
 {
     return &m->catalog;
+}
+
+void migration_begin_listing(struct migration *m, uint64_t index, uint64_t binding_index, uint64_t now_ms)
+{
+    catalog_begin(&m->catalog, MIGRATION_WARREN, now_ms);
+    m->catalog.listings[MIGRATION_WARREN].index = index;
+    m->binding_index = binding_index;
+}
+
+void migration_end_listing(struct migration *m)
+{
+    catalog_end(&m->catalog, MIGRATION_WARREN);
+    migration_review_soon(m);
 }
 
 void migration_list_queue(struct migration *m, struct slice name, uint64_t id, enum presence presence)
@@ -225,5 +252,6 @@ void migration_report_listing(struct migration *m, const struct slice replies[st
     if (listing_has_amqp10_client(replies[LISTING_CONNECTIONS]))
         lane_note_amqp10(&m->lanes[MIGRATION_RABBITMQ], now_ms);
     if (!error) unbind_replaced_proxies(m);
+    migration_review_soon(m);
     snprintf(m->listing_error, sizeof m->listing_error, "%s", error ? error : "");
 }

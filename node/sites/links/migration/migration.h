@@ -11,6 +11,7 @@
 #include "node/sites/links/migration/definition.h"
 #include "node/sites/links/migration/listing.h"
 
+struct exchange;
 struct migration;
 
 struct migration_identity {
@@ -34,9 +35,13 @@ bool migration_has_stopped(const struct migration *m);
 
 /* --- What the host reports --- */
 
-/* Warren's listing goes between catalog_begin() and catalog_end() of this catalog, with queues by the next function. */
-struct catalog *migration_catalog(struct migration *m);
+/* A listing of Warren consists of these calls. Its bindings go directly to the catalog. The two indexes are those of
+ * topology_index() and migration_binding_index(). */
+void migration_begin_listing(struct migration *m, uint64_t index, uint64_t binding_index, uint64_t now_ms);
 void migration_list_queue(struct migration *m, struct slice name, uint64_t id, enum presence presence);
+void migration_list_exchange(struct migration *m, const struct exchange *x);
+struct catalog *migration_catalog(struct migration *m);
+void migration_end_listing(struct migration *m);
 
 /* One of Warren's queues. */
 struct migration_counts {
@@ -64,6 +69,8 @@ void migration_report_listing(struct migration *m, const struct slice replies[st
 
 /* Appends the homes of the queues (direction.h) as canonical JSON. Returns false while they are not known yet. */
 bool migration_homes(const struct migration *m, struct buf *out);
+/* Returns the index of Warren's topology up to which clients need not wait for their bindings (router/migration.h). */
+uint64_t migration_progress_index(const struct migration *m);
 /* Returns why the link is not running, or NULL if it is. The text is valid until the next turn. */
 const char *migration_failure(const struct migration *m);
 /* Returns a new object in the shape of an item of /api/shovels, without its names. */

@@ -14,6 +14,32 @@ enum {
     MIGRATION_KEEP_MS = 30000,      /* An idle flow or an absent queue is forgotten after this time. */
 };
 
+/* The state of bridging.c, as of the last review. */
+struct binding_progress {
+    uint64_t rabbitmq_ms;   /* The bindings that RabbitMQ had before this time have their proxies in Warren. */
+    uint64_t warren_index;  /* Those that Warren had at this index of its topology have theirs on RabbitMQ. */
+    uint64_t listed_index;  /* of Warren's topology */
+    uint64_t binding_index; /* Between this index and `listed_index`, Warren has got no binding. */
+};
+
+enum { HISTORY_MARKS_MAX = 256 };
+
+/* The state of history.c. */
+struct history {
+    struct own_object queue;
+    char error[ERR_TEXT_SIZE]; /* why Warren has refused to declare the queue */
+    struct lane lane;          /* from Warren to Warren */
+    struct flow *flow;         /* NULL: none yet */
+    uint64_t position;         /* the number of messages that the flow has passed on or discarded */
+    struct history_mark {
+        uint64_t position, at_ms; /* The messages before this position had been published by then. */
+    } marks[HISTORY_MARKS_MAX];
+    size_t mark_count;
+    uint64_t flow_changes; /* The marks are valid while the flow has this number of changes. */
+    bool is_counting;
+    uint64_t count_ms, counted_position, counted_changes; /* when the next count is due, and the state at the last one */
+};
+
 struct migration {
     struct migration_definition definition;
     struct client_uri local;
@@ -21,10 +47,14 @@ struct migration {
     struct control controls[MIGRATION_SIDES];
     struct lane lanes[MIGRATION_SIDES]; /* by the side of the source */
     struct catalog catalog;
+    struct binding_progress progress;
+    struct history history;
+    uint64_t binding_index; /* migration_binding_index() at Warren's last listing */
     uint64_t charged; /* to the host's budget, for the catalog */
     const char *hold;
     bool is_stopping;
     uint64_t now_ms, review_ms;
+    uint64_t early_review_ms; /* Not even a new binding brings a review before this time. */
     /* How many queues the last pass and the present one have wanted to count. */
     size_t counted_queues[MIGRATION_SIDES], counting_queues[MIGRATION_SIDES];
     size_t proxy_count;
@@ -39,6 +69,31 @@ static inline bool migration_has_listing(const struct migration *m)
 {
     return m->catalog.listings[MIGRATION_RABBITMQ].number && !m->listing_error[0];
 }
+
+/* Brings the next review forward, because messages or clients may be waiting for it. */
+static inline void migration_review_soon(struct migration *m)
+{
+    if (m->early_review_ms < m->review_ms) m->review_ms = m->early_review_ms;
+}
+
+/* --- bridging.c --- */
+
+/* A review calls the first function, and then the second with each result of proxy_steer_binding(). */
+void bridging_begin(struct migration *m);
+void bridging_note(const struct binding_side *s, bool is_done);
+
+/* --- history.c --- */
+
+/* Declares the history, and keeps its flow running. */
+void history_steer(struct migration *m);
+lane_address history_address;
+
+/* --- exchanges.c --- */
+
+/* Returns true if the broker has the exchange, as far as the link knows. */
+bool exchange_is_present(const struct known_exchange *e, enum migration_side side);
+/* Declares the exchange of a new binding of Warren on RabbitMQ if necessary. Returns false until that is done. */
+bool exchange_require(const struct known_binding *b);
 
 /* --- counts.c --- */
 

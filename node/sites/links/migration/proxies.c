@@ -1,4 +1,4 @@
-/* The objects that a migration link creates. It never changes those of applications.
+/* The link's own objects on the brokers.
  *
  * A proxy collects messages on one broker for a queue of the other, where that queue or one of its bindings is missing. Its
  * name is the only record of it, so a link that starts on another node finds and continues all proxies. */
@@ -46,6 +46,7 @@ static void finish(struct known_queue *q, struct own_object *o, bool exists, con
                    const char *failure)
 {
     o->is_busy = false;
+    if (exists && reply->code != CONTROL_LOST) migration_review_soon(q->migration);
     if (reply->code == CONTROL_LOST) return;
     if (reply->code) {
         o->retry_ms = q->migration->now_ms + OBJECT_RETRY_MS;
@@ -250,20 +251,19 @@ void proxy_steer(struct queue_side *s)
 
 /* --- Their bindings --- */
 
-/* Every binding that only one broker has is bridged, unless the link has seen an application remove it at `s`, by itself or
- * with its queue. The other broker's copy must not undo that, unless the queue is in use there. If an unbound queue has no
- * readers at `s`, its application may have moved and bound it again, which leaves no trace. */
+/* Every binding that only one broker has is bridged, unless the link has seen an application remove it from a queue that
+ * is still read at `s`, and not on the other broker. In all other cases, the application may have moved and declared it
+ * again, which leaves no trace. */
 static bool needs_messages_from(const struct queue_side *real, const struct queue_side *s, bool was_removed)
 {
     const struct known_queue *q = real->queue;
     const struct migration *m = q->migration;
     if (!queue_is_present(real) || m->definition.drain_to == s->side) return false;
-    if (s->presence != PRESENCE_ABSENT && !queue_is_pair(q)) return false;
+    /* A client of Warren cannot wait for RabbitMQ's next listing, and the last one lacked the queue. */
+    bool is_absent = s->presence == PRESENCE_ABSENT || (s->presence == PRESENCE_UNKNOWN && s->side == MIGRATION_RABBITMQ);
+    if (!is_absent && !queue_is_pair(q)) return false;
     if (!was_removed) return true;
-    if (s->presence == PRESENCE_ABSENT &&
-        (real->presence == PRESENCE_TEMPORARY || real->side == MIGRATION_RABBITMQ || real->used_ms > s->absent_ms))
-        return true;
-    if (queue_is_pair(q) && !direction_has_reader(&q->direction, s->side, m->now_ms)) return true;
+    if (is_absent || !direction_has_reader(&q->direction, s->side, m->now_ms)) return true;
     return q->direction.home == real->side || direction_has_reader(&q->direction, real->side, m->now_ms);
 }
 
@@ -274,14 +274,11 @@ static bool is_needed(const struct binding_side *s)
     const struct binding_side *other = &b->at[migration_other(s->side)];
     const struct queue_side *real = &b->queue->at[other->side];
     if (catalog_lists(c, s->side, s->listed) || !catalog_lists(c, other->side, other->listed)) return false;
-    if (!catalog_lists(c, s->side, b->source->listed[s->side])) return false;
+    if (!exchange_is_present(b->source, s->side)) return false;
     if (b->is_for_replies)
         return !queue_is_pair(b->queue) && queue_is_present(real) && b->queue->at[s->side].proxy.exists;
     /* A proxy that is bound already stays so, because its binding behind that hop may not exist yet. */
     if (!s->proxy.exists && catalog_has_first_hop(c, s)) return false;
-    /* An application that binds on both brokers would get duplicates until RabbitMQ's next listing. */
-    bool may_be_stale = s->side == MIGRATION_RABBITMQ && c->listings[s->side].began_ms < other->since_ms;
-    if (may_be_stale && real->presence == PRESENCE_LASTING && !s->proxy.exists) return false;
     return needs_messages_from(real, &b->queue->at[s->side], s->listed != 0);
 }
 
@@ -305,6 +302,7 @@ bool proxy_steer_binding(struct binding_side *s)
     struct queue_side *queue = &b->queue->at[s->side];
     struct migration_name name;
     if (!queue->proxy.exists) s->proxy.exists = false;
+    if (s->side == MIGRATION_RABBITMQ && !s->proxy.exists && !exchange_require(b)) return false;
     bool binds = is_needed(s);
     if (binds == s->proxy.exists) return true;
     /* The host reports the limits of a new queue just after it has listed it, and a proxy cannot get them later. */
@@ -322,7 +320,7 @@ bool proxy_steer_binding(struct binding_side *s)
     else
         m.queue_unbind = (struct amqp_queue_unbind){
             .queue = proxy, .exchange = b->exchange, .routing_key = b->key, .arguments = b->arguments};
-    s->proxy.is_busy = control_request(&b->queue->migration->controls[s->side], &m, b->is_for_replies,
+    s->proxy.is_busy = control_request(&b->queue->migration->controls[s->side], &m, binds,
                                        binds ? on_bound : on_unbound, s);
     return false;
 }

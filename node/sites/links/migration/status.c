@@ -79,7 +79,7 @@ const char *migration_failure(const struct migration *m)
         if (!link_connection_is_open(c)) return c->reason[0] ? c->reason : "it is connecting";
         if (lane_failure(&m->lanes[side])) return lane_failure(&m->lanes[side]);
     }
-    return NULL;
+    return m->definition.management_uri && !m->history.queue.known_ms ? "it is declaring its history" : NULL;
 }
 
 json_t *migration_status(const struct migration *m)
@@ -103,6 +103,9 @@ json_t *migration_status(const struct migration *m)
     set_text(o, "undeliverable_reason", totals.undeliverable_reason);
     json_object_set_new(o, "has_listing", json_boolean(migration_has_listing(m)));
     set_text(o, "listing_error", m->listing_error);
+    set_text(o, "history_error", m->history.error);
+    json_set_u64(o, "clock_ms", m->now_ms);
+    json_set_u64(o, "bridged_ms", m->progress.rabbitmq_ms);
     json_object_set_new(o, "queues", queues);
     return o;
 }

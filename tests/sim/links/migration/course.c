@@ -34,6 +34,7 @@ static struct course *create(const struct sim_options *options)
     c->migrator = migrator_create(c);
     c->expiring = expiring_create(c);
     c->one_sided = one_sided_create(c);
+    c->newcomer = newcomer_create(c);
     for (unsigned i = 0; i < c->plan.service_count; i++) c->services[i] = service_create(c, i);
     return c;
 }
@@ -45,6 +46,7 @@ static void destroy(struct course *c)
     for (unsigned i = 0; i < c->plan.service_count; i++) service_destroy(c->services[i]);
     expiring_destroy(c->expiring);
     one_sided_destroy(c->one_sided);
+    newcomer_destroy(c->newcomer);
     FOR_SITES(s, r) site_operator_disconnect(s->operator);
     journal_close(&c->journal);
     run_close(r);
@@ -58,6 +60,7 @@ static void tick_applications(struct site *s)
     struct course *c = (struct course *)s->run;
     if (s->id == SITE_WARREN && c->stage >= STAGE_LINK) migrator_tick(c->migrator);
     for (unsigned i = 0; i < c->plan.service_count && c->stage > STAGE_DECLARE; i++) service_tick(c->services[i], s);
+    if (c->stage == STAGE_BIND) newcomer_tick(c->newcomer, s);
     if (c->stage == STAGE_EXPIRE) expiring_tick(c->expiring, s);
     if (c->stage == STAGE_PAUSE) one_sided_tick(c->one_sided, s);
 }
@@ -143,6 +146,14 @@ static void pass_time(struct course *c, uint64_t duration_ms)
     for (uint64_t ms = 0; ms < duration_ms && !c->run.failed; ms++) tick(&c->run);
 }
 
+/* The link may have been restarted, so the next stage waits for it. */
+static void add_subscriber(struct course *c)
+{
+    begin(c, STAGE_BIND);
+    while (!c->run.failed && !newcomer_check(c->newcomer)) pass_time(c, RUN_CHECK_MS);
+    finish(c, STAGE_BIND);
+}
+
 static void use_expiring_queue(struct course *c)
 {
     begin(c, STAGE_EXPIRE);
@@ -171,6 +182,7 @@ static void run_stages(struct course *c)
     run_await_healing(&c->run, tick);
     finish(c, STAGE_SERVE);
     finish(c, STAGE_LEAVE);
+    if (c->plan.has_api) add_subscriber(c);
     if (c->plan.expiring_use) use_expiring_queue(c);
     if (c->plan.one_sided_use) use_one_sided_queue(c);
     if (c->plan.drain_to == NONE) return;

@@ -16,6 +16,7 @@ enum stage {
     STAGE_HEAL,
     STAGE_SERVE,   /* All services are present, and each must get what it waits for. */
     STAGE_LEAVE,   /* The owners of temporary queues leave, and the proxies must follow. */
+    STAGE_BIND,    /* A new subscriber binds, and the other broker's publisher sends to it at once. */
     STAGE_EXPIRE,  /* A queue with x-expires is used, and then left. */
     STAGE_PAUSE,   /* A queue that only one broker has gets messages, and the link pauses. */
     STAGE_REFILL,  /* The readers leave too, and the publishers build a backlog on both brokers. */
@@ -33,6 +34,7 @@ struct course {
     struct migrator *migrator;
     uint64_t gets[QUEUES_MAX], deliveries[QUEUES_MAX]; /* to the services on RabbitMQ, for its statistics */
     struct one_sided *one_sided;
+    struct newcomer *newcomer;
     struct expiring *expiring;
     uint64_t expiring_gets; /* on RabbitMQ */
 };
@@ -68,6 +70,12 @@ struct one_sided *one_sided_create(struct course *c);
 void one_sided_destroy(struct one_sided *x);
 void one_sided_tick(struct one_sided *x, const struct site *site);
 bool one_sided_check(struct one_sided *x);
+
+/* --- newcomer.c: the same for STAGE_BIND --- */
+struct newcomer *newcomer_create(struct course *c);
+void newcomer_destroy(struct newcomer *x);
+void newcomer_tick(struct newcomer *x, const struct site *site);
+bool newcomer_check(struct newcomer *x);
 
 /* --- management.c: RabbitMQ's management API, in place of node/system/fetch --- */
 void management_open(struct course *c);

@@ -17,7 +17,7 @@ struct sending {
     int inbox;           /* that a request's reply goes to; or NONE */
     struct sending *request; /* that it replies to; or NULL */
     bool is_probe, has_reply;
-    bool awaits_tenant; /* It is for the expiring or the one-sided queue, and has not arrived yet. */
+    bool awaits_tenant; /* It is for the queue of a later stage, and has not arrived yet. */
     struct copy {
         bool is_due, is_owed; /* It may arrive in this queue; it must if it is confirmed. */
         bool is_acked;
@@ -30,6 +30,7 @@ struct sending {
 struct inbox {
     int key; /* of its binding; NONE: It is for replies. */
     bool is_open;
+    uint64_t opened_ms;
 };
 
 struct journal {

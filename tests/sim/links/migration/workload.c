@@ -157,6 +157,10 @@ void workload_draw(struct workload_plan *w, struct scenario *s, uint64_t seed)
     w->pauses_by_removal = chance(d, 50);
     w->has_fanout = chance(d, 50);
     w->dead_letters_refused = w->one_sided_use == ONE_SIDED_REJECTING && chance(d, 70);
+    w->newcomer_site = draw_site(d);
+    w->has_new_exchange = chance(d, 30);
+    w->has_burst = chance(d, 15);
+    w->restarts_for_newcomer = chance(d, 30);
 }
 
 static void print_service(const struct service_plan *p, unsigned number, FILE *out)
@@ -187,5 +191,9 @@ void workload_print(const struct workload_plan *w, FILE *out)
                 site_letter(w->one_sided_site), w->is_one_sided_exclusive ? " exclusive" : "",
                 w->has_fanout ? " behind a fanout" : "", w->dead_letters_refused ? " dead-lettering" : "",
                 w->pauses_by_removal ? "removal" : "silence");
+    if (w->has_api)
+        fprintf(out, "  new subscriber at %c%s%s%s\n", site_letter(w->newcomer_site),
+                w->has_new_exchange ? ", with a new exchange" : "", w->has_burst ? ", with a burst" : "",
+                w->restarts_for_newcomer ? ", with a restart of the link" : "");
     for (unsigned i = 0; i < w->service_count; i++) print_service(&w->services[i], i, out);
 }

@@ -72,6 +72,10 @@ struct workload_plan {
     bool has_fanout;           /* between the exchange and that queue */
     bool dead_letters_refused; /* RabbitMQ lists its overflow as reject-publish-dlx, if it rejects publishes. */
     bool pauses_by_removal; /* of the link, for that queue; otherwise the WAN is silent */
+    unsigned newcomer_site; /* of the subscriber that binds after the healing, if the link has the management API */
+    bool has_new_exchange;  /* The other broker lacks its exchange until the publisher declares it. */
+    bool has_burst;         /* of messages right after its binding */
+    bool restarts_for_newcomer; /* The link is removed for a moment after its binding. */
 };
 
 /* Fills both. The scenario gets the definitions that exist before the link does. */

@@ -257,6 +257,35 @@ static void the_catalog_knows_which_hops_both_brokers_have(void **state)
     catalog_close(&c);
 }
 
+static void list_subscribers(struct catalog *c, unsigned keys, unsigned queues)
+{
+    catalog_begin(c, MIGRATION_WARREN, 1000);
+    catalog_add_exchange(c, MIGRATION_WARREN, slice_str("source"), slice_str("topic"));
+    catalog_add_exchange(c, MIGRATION_WARREN, slice_str("a"), slice_str("fanout"));
+    for (unsigned i = 0; i < queues; i++)
+        catalog_add_binding(c, MIGRATION_WARREN, &(struct listed_binding){slice_str("a"), slice_of(&i, sizeof i), slice_str("")});
+    for (unsigned i = 0; i < keys; i++)
+        catalog_add_exchange_binding(c, &(struct listed_binding){slice_str("source"), slice_str("a"), slice_of(&i, sizeof i)});
+    catalog_end(c, MIGRATION_WARREN);
+}
+
+static void the_search_for_routes_is_bounded(void **state)
+{
+    (void)state;
+    const struct slice none[LISTING_PARTS] = {slice_str("[]"), slice_str("[]"), slice_str("[]")};
+    struct catalog c;
+    struct err err;
+    catalog_init(&c, NULL);
+    list_subscribers(&c, 20, 30);
+    assert_int_equal(c.listings[MIGRATION_WARREN].route_steps, 20 * 30);
+    c.bytes_max = c.bytes;
+    list_subscribers(&c, 2000, 2000);
+    assert_in_range(c.listings[MIGRATION_WARREN].route_steps, CATALOG_ROUTE_STEPS_MAX, CATALOG_ROUTE_STEPS_MAX + 2000);
+    assert_int_equal(listing_read(&c, none, 2000, 2001, &err), ERR_INVALID);
+    assert_non_null(strstr(err.text, "routes through fanout exchanges"));
+    catalog_close(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,6 +300,7 @@ int main(void)
         cmocka_unit_test(routes_through_fanout_exchanges_count_as_bindings),
         cmocka_unit_test(no_route_begins_at_a_hash_exchange),
         cmocka_unit_test(the_catalog_knows_which_hops_both_brokers_have),
+        cmocka_unit_test(the_search_for_routes_is_bounded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,60 @@
+/* Finds out up to which point the bindings of each broker have their proxies on the other. Warren's clients wait for
+ * that after a binding, and so do the messages in the history. */
+#include "base/u64.h"
+#include "node/sites/links/migration/migration_internal.h"
+
+/* A binding in Warren holds up the replies to later ones for at most this time. */
+enum { BINDING_PATIENCE_MS = 3000 };
+
+/* The clients of Warren must not wait for a link that can do nothing for them. */
+static bool can_bind_on_rabbitmq(const struct migration *m)
+{
+    return !m->hold && m->definition.management_uri && !m->controls[MIGRATION_RABBITMQ].connection.reason[0] &&
+           (m->catalog.listings[MIGRATION_RABBITMQ].number || !m->listing_error[0]);
+}
+
+void bridging_begin(struct migration *m)
+{
+    const struct catalog_listing *warren = &m->catalog.listings[MIGRATION_WARREN];
+    m->progress = (struct binding_progress){
+        .rabbitmq_ms = warren->number ? m->catalog.listings[MIGRATION_RABBITMQ].began_ms : 0,
+        .warren_index = warren->index,
+        .listed_index = warren->index,
+        .binding_index = m->binding_index ? m->binding_index : warren->index};
+}
+
+/* RabbitMQ's temporary queue of the same name may be gone, because its subscriber has just moved. */
+static bool may_have_moved(const struct binding_side *there, const struct binding_side *here)
+{
+    const struct queue_side *s = &there->binding->queue->at[MIGRATION_RABBITMQ];
+    const struct catalog *c = &s->queue->migration->catalog;
+    return s->presence == PRESENCE_TEMPORARY &&
+           (c->listings[s->side].began_ms < here->since_ms || !catalog_lists(c, s->side, s->listed));
+}
+
+static void note_binding_of_warren(struct migration *m, const struct known_binding *b, bool is_done)
+{
+    const struct binding_side *own = &b->at[MIGRATION_WARREN];
+    if (m->now_ms >= own->since_ms + BINDING_PATIENCE_MS || !can_bind_on_rabbitmq(m)) return;
+    if (!is_done || !m->catalog.listings[MIGRATION_RABBITMQ].number || may_have_moved(&b->at[MIGRATION_RABBITMQ], own))
+        m->progress.warren_index = u64_min(m->progress.warren_index, own->absent_index);
+}
+
+/* The proxy's binding must be in Warren's listing, or `binding_index` would lack it. */
+static void note_binding_of_rabbitmq(struct migration *m, const struct known_binding *b, bool is_done)
+{
+    const struct own_object *proxy = &b->at[MIGRATION_WARREN].proxy;
+    if (!is_done || b->queue->at[MIGRATION_WARREN].presence == PRESENCE_UNKNOWN ||
+        (proxy->exists && !catalog_lists(&m->catalog, MIGRATION_WARREN, proxy->listed)))
+        m->progress.rabbitmq_ms = u64_min(m->progress.rabbitmq_ms, b->at[MIGRATION_RABBITMQ].absent_ms);
+}
+
+void bridging_note(const struct binding_side *s, bool is_done)
+{
+    const struct known_binding *b = s->binding;
+    struct migration *m = b->queue->migration;
+    enum migration_side owner = migration_other(s->side);
+    if (b->is_for_replies || b->queue->problem || !catalog_lists(&m->catalog, owner, b->at[owner].listed)) return;
+    if (owner == MIGRATION_WARREN) note_binding_of_warren(m, b, is_done);
+    else note_binding_of_rabbitmq(m, b, is_done);
+}

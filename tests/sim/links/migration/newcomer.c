@@ -1,0 +1,205 @@
+/* Subscribers that bind a new queue while the link runs, and their model. As soon as one has the reply to its binding, a
+ * publisher on the other broker sends to it. It must get all those messages, and none from long before. */
+#include "node/formats/message/properties.h"
+#include "tests/sim/links/application.h"
+#include "tests/sim/links/migration/course.h"
+
+#define KEY "newcomer"
+#define NEW_EXCHANGE "novel"
+
+enum {
+    QUIET_MS = 15000, /* between an early message and the binding */
+    SEND_MS = 4000,
+    SEND_GAP_MS = 100,
+    BURST = 1500, /* more than the link holds */
+    RESTART_MS = 1000,
+    STEP_MAX_MS = 120000,
+    BODY_BYTES = 16,
+    TOKEN_DECLARE = 1,
+    TOKEN_BIND,
+};
+enum step { STEP_CONNECT, STEP_QUIET, STEP_BIND, STEP_SEND, STEP_COLLECT, STEP_DONE };
+
+struct newcomer {
+    struct course *course;
+    enum step step;
+    uint64_t step_ms, send_ms;
+    struct application subscriber, publisher;
+    bool is_disturbed;              /* An application has lost its connection, so nothing is owed. */
+    const struct sending *early;    /* or NULL */
+    struct sending **sendings;      /* by their tag - 1 */
+    size_t sending_count, sending_capacity, confirmed_count;
+};
+
+static struct slice exchange_of(const struct newcomer *x)
+{
+    return slice_str(x->course->plan.has_new_exchange ? NEW_EXCHANGE : EXCHANGE);
+}
+
+static void advance(struct newcomer *x)
+{
+    x->step++;
+    x->step_ms = x->course->run.now_ms;
+    site_trace(x->course->run.sites, "step %d of the new subscriber begins", x->step);
+}
+
+static void declare_exchange(struct newcomer *x, struct application *a)
+{
+    struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DECLARE);
+    m.exchange_declare = (struct amqp_exchange_declare){.exchange = exchange_of(x), .type = slice_str("topic")};
+    if (x->course->plan.has_new_exchange) application_send(a, &m, 0);
+}
+
+/* --- The publisher --- */
+
+static struct sending *publish(struct newcomer *x, bool is_owed)
+{
+    struct sending route = {
+        .site = x->publisher.site->id, .queue = NONE, .key = NONE, .inbox = NONE, .awaits_tenant = is_owed};
+    struct sending *sent = journal_send(&x->course->journal, 0, BODY_BYTES, &route);
+    struct buf properties = {0}, body = {0};
+    struct amqp_method m = amqp_method_of(AMQP_BASIC_PUBLISH);
+    x->sendings = mem_grow(x->sendings, &x->sending_capacity, x->sending_count + 1, sizeof(struct sending *));
+    x->sendings[x->sending_count++] = sent;
+    m.basic_publish.exchange = exchange_of(x);
+    m.basic_publish.routing_key = slice_str(KEY);
+    amqp_properties_encode(&properties, &(struct amqp_properties){0});
+    application_put_body(&body, sent->tracked);
+    client_publish(x->publisher.client, APPLICATION_CHANNEL, &m, buf_slice(&properties), buf_slice(&body));
+    buf_close(&properties);
+    buf_close(&body);
+    return sent;
+}
+
+static void send_next(struct newcomer *x)
+{
+    if (!x->send_ms) declare_exchange(x, &x->publisher);
+    for (unsigned i = !x->send_ms && x->course->plan.has_burst ? BURST : 1; i; i--) publish(x, true);
+    x->send_ms = x->course->run.now_ms + SEND_GAP_MS;
+}
+
+static void on_publisher_event(void *self, const struct client_event *e)
+{
+    struct newcomer *x = self;
+    if (e->kind == CLIENT_EVENT_OPENED) {
+        struct amqp_method select = amqp_method_of(AMQP_CONFIRM_SELECT);
+        x->is_disturbed |= x->step > STEP_CONNECT;
+        application_send(&x->publisher, &select, 0);
+    }
+    if (e->kind != CLIENT_EVENT_CONFIRMED || x->is_disturbed) return;
+    CHECK(e->number <= x->sending_count);
+    for (size_t i = e->multiple ? x->confirmed_count : e->number - 1; i < e->number; i++)
+        if (e->ok) x->sendings[i]->tracked->confirmed_ms = x->course->run.now_ms;
+    if (e->multiple) x->confirmed_count = e->number;
+}
+
+/* --- The subscriber --- */
+
+static void subscribe(struct newcomer *x, struct slice queue)
+{
+    struct amqp_method consume = amqp_method_of(AMQP_BASIC_CONSUME), bind = amqp_method_of(AMQP_QUEUE_BIND);
+    consume.basic_consume = (struct amqp_basic_consume){.queue = queue, .no_ack = true};
+    bind.queue_bind = (struct amqp_queue_bind){.queue = queue, .exchange = exchange_of(x), .routing_key = slice_str(KEY)};
+    declare_exchange(x, &x->subscriber);
+    application_send(&x->subscriber, &consume, 0);
+    application_send(&x->subscriber, &bind, TOKEN_BIND);
+}
+
+static void on_delivery(struct newcomer *x, struct slice body)
+{
+    struct course *c = x->course;
+    const struct tracked *tracked = application_read_body(&c->run.model, body);
+    struct sending *m = tracked ? c->journal.sendings[tracked->id - 1] : NULL;
+    if (!m) run_fail(&c->run, "a new subscriber gets a message that nobody has published");
+    else if (m == x->early) run_fail(&c->run, "a new subscriber gets a message from long before its binding");
+    else if (!m->awaits_tenant && !c->plan.restarts_for_newcomer && journal_is_calm(&c->journal, c->stage_ms))
+        run_fail(&c->run, "a new subscriber gets message %u twice", tracked->id);
+    else m->awaits_tenant = false;
+}
+
+static void on_subscriber_event(void *self, const struct client_event *e)
+{
+    struct newcomer *x = self;
+    struct course *c = x->course;
+    x->is_disturbed |= e->kind == CLIENT_EVENT_OPENED && x->step > STEP_CONNECT;
+    if (e->kind == CLIENT_EVENT_DELIVERED) on_delivery(x, e->body);
+    if (e->kind != CLIENT_EVENT_ANSWERED) return;
+    if (e->token == TOKEN_DECLARE) subscribe(x, e->method->queue_declare_ok.queue);
+    if (e->token != TOKEN_BIND) return;
+    advance(x);
+    if (!c->plan.restarts_for_newcomer) return;
+    model_note(&c->run.model.disturbances, c->run.now_ms);
+    migrator_remove_for(c->migrator, RESTART_MS);
+}
+
+/* --- The stage --- */
+
+struct newcomer *newcomer_create(struct course *c)
+{
+    struct newcomer *x = mem_zalloc(sizeof *x);
+    x->course = c;
+    application_init(&x->subscriber, &c->run.sites[c->plan.newcomer_site], on_subscriber_event, x);
+    application_init(&x->publisher, &c->run.sites[!c->plan.newcomer_site], on_publisher_event, x);
+    return x;
+}
+
+static void disconnect(struct newcomer *x)
+{
+    application_disconnect(&x->subscriber);
+    application_disconnect(&x->publisher);
+}
+
+void newcomer_destroy(struct newcomer *x)
+{
+    disconnect(x);
+    mem_free(x->sendings);
+    mem_free(x);
+}
+
+static void tick_publisher(struct newcomer *x, uint64_t now_ms)
+{
+    if (x->step == STEP_CONNECT && x->subscriber.is_open) {
+        if (!x->course->plan.has_new_exchange) x->early = publish(x, false);
+        advance(x);
+    } else if (x->step == STEP_SEND && now_ms >= x->send_ms) {
+        send_next(x);
+        if (now_ms >= x->step_ms + SEND_MS) advance(x);
+    }
+}
+
+void newcomer_tick(struct newcomer *x, const struct site *site)
+{
+    struct application *a = site == x->subscriber.site ? &x->subscriber : &x->publisher;
+    if (x->step == STEP_DONE) return;
+    if (a->is_open && a == &x->publisher) tick_publisher(x, site->run->now_ms);
+    if (a->is_open && a == &x->subscriber && x->step == STEP_QUIET && site->run->now_ms >= x->step_ms + QUIET_MS) {
+        struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
+        m.queue_declare.exclusive = true;
+        application_send(a, &m, TOKEN_DECLARE);
+        advance(x);
+    }
+    application_tick(a);
+}
+
+static const struct sending *first_missing(const struct newcomer *x)
+{
+    for (size_t i = 0; i < x->sending_count; i++)
+        if (x->sendings[i]->awaits_tenant) return x->sendings[i];
+    return NULL;
+}
+
+bool newcomer_check(struct newcomer *x)
+{
+    struct course *c = x->course;
+    if (!x->step_ms) x->step_ms = c->run.now_ms;
+    c->journal.subject = first_missing(x);
+    if (x->is_disturbed || (x->step == STEP_COLLECT && !c->journal.subject)) {
+        for (size_t i = 0; i < x->sending_count; i++) x->sendings[i]->awaits_tenant = false;
+        x->step = STEP_DONE;
+        disconnect(x);
+    } else if (c->run.now_ms > x->step_ms + STEP_MAX_MS) {
+        run_fail(&c->run, x->step == STEP_COLLECT ? "a new subscriber misses a message from after its binding"
+                                                  : "a new subscriber cannot bind");
+    }
+    return x->step == STEP_DONE;
+}
