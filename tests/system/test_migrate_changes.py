@@ -50,11 +50,11 @@ def sample():
             "bindings": [{"vhost": "/", "source": "shop", "destination": "orders", "destination_type": "queue", "routing_key": "#"}]}
 
 
-def merge_of(on_rabbitmq, on_warren, nodes=(), administrator=None, records=()):
+def merge_of(on_rabbitmq, on_warren, nodes=(), administrator=None, records=(), is_ending=False):
     """Both brokers had the sample at the last copy. `records` are later ones of the base."""
     def merged(base, old, new, nodes):
         brokers = Rabbit(Listings(old, nodes), None, [], None), Broker("Warren", Listings(new), None)
-        return Merge(History(base, set(), []), *(Snapshot(broker, Broker.queues) for broker in brokers), administrator)
+        return Merge(History(base, set(), []), *(Snapshot(broker, Broker.queues) for broker in brokers), administrator, is_ending)
 
     return merged({**merged({}, sample(), sample(), ()).settled, **dict(records)}, on_rabbitmq, on_warren, nodes)
 
@@ -64,44 +64,62 @@ def names(changes):
 
 
 def test_deletions_need_a_whole_listing():
-    """What RabbitMQ does not list while a node is down is not deleted, nor what has messages, nor the last administrator"""
+    """What RabbitMQ does not list while a node is down is not deleted, nor is the last administrator"""
     emptied = {"vhosts": [{"name": "/"}], "users": [], "queues": [], "exchanges": [], "bindings": []}
     whole = merge_of(emptied, sample(), [{"running": True}])
-    assert (names(whole.on_warren), names(whole.protected)) == (["delete app", "delete orders", "delete shop"], ["delete root"])
+    assert (names(whole.on_warren), names(whole.protected)) == (["delete app"], ["delete root"])
     down = merge_of(emptied, sample(), [{"running": True}, {"running": False}])
     assert names(down.on_warren) == ["delete app"] and not down.settled and not down.on_rabbitmq
     assert sorted(entry.item["name"] for entry in down.postponed) == ["orders", "shop"]
     assert not merge_of(emptied, sample(), [{"running": True, "partitions": ["other"]}]).on_warren
-    for figures in ({"messages": 1}, {"messages": None}, {"consumers": 1}, {"messages_dlx": 1}, {"message_stats": {"get_empty": 1}}):
-        busy = sample()
-        busy["queues"][0].update(figures)
-        assert [entry.item["name"] for entry in merge_of(emptied, busy).in_use] == ["orders", "shop"], figures
-        idle = merge_of(emptied, sample(), records=merge_of(emptied, busy).settled)
-        is_read = "consumers" in figures or "message_stats" in figures
-        assert ("delete orders" in names(idle.on_warren)) != is_read, "a reader that reconnects needs its queue"
+
+
+def with_figures(**figures):
+    """Returns the sample, with these members in its queue `orders`."""
+    document = sample()
+    document["queues"][0].update(figures)
+    return document
+
+
+def test_deleted_queues_stay_on_the_other_broker():
+    """An application that deletes its queue when it moves may have declared it there. The queue comes back once it is read"""
+    gone = {**sample(), "queues": [], "bindings": []}
+    for is_ending in (False, True):
+        merge = merge_of(gone, sample(), is_ending=is_ending)
+        assert (names(merge.doubtful), merge.on_warren, merge.on_rabbitmq, conflicts(merge)) == (["delete orders"], [], [], [])
+    assert [entry.item["name"] for entry in merge_of(gone, with_figures(messages=1)).in_use] == ["orders"]
+    entries = [Entry(kind, sample()[kind][0]) for kind in ("queues", "exchanges", "bindings")]
+    from_warren = {entry.key: [*entry.digests, FROM_WARREN] for entry in entries}
+    for figures, is_read in (({"tags": [OWN]}, False), ({"messages": 1}, False), ({"tags": ["app"]}, True),
+                             ({"message_stats": {"get_empty": 1}}, True)):
+        assert [change.action for change in merge_of(gone, with_figures(**figures)).on_rabbitmq] == [CREATE] * 2 * is_read, figures
+        for is_ending in (False, True):
+            merge = merge_of(with_figures(**figures), {**gone, "exchanges": []}, records=from_warren, is_ending=is_ending)
+            is_needed = is_read or (is_ending and "messages" in figures)
+            copied = {change.entry.key for change in merge.on_warren} & from_warren.keys()
+            assert (len(copied), len(merge.abandoned), merge.on_rabbitmq) == ((3, 0, []) if is_needed else (0, 2, [])), figures
+    streaming = with_figures(arguments=STREAM, tags=["app"])
+    stream = Entry("queues", streaming["queues"][0])
+    records = {stream.key: [*stream.digests, FROM_WARREN]}
+    assert not merge_of(gone, streaming, records=records).on_rabbitmq
+    assert [len(merge_of(with_figures(arguments=STREAM), gone, records=records, is_ending=is_ending).abandoned)
+            for is_ending in (False, True)] == [1, 0]
 
 
 def test_bindings_of_moved_consumers_stay():
     """An application that unbinds when it stops, and binds again on the other broker, keeps its binding there"""
-    def read_by(**figures):
-        document = sample()
-        document["queues"][0].update(figures)
-        return document
-
     unbound, binding = {**sample(), "bindings": []}, Entry("bindings", sample()["bindings"][0])
     from_warren = {binding.key: [*binding.digests, FROM_WARREN]}
     for figures, is_read in (({}, False), ({"tags": [OWN]}, False), ({"tags": ["app"]}, True), ({"message_stats": {"get": 1}}, True)):
-        moved = merge_of(unbound, read_by(**figures))
-        assert (len(moved.in_use), len(conflicts(moved)), moved.on_warren) == (is_read, not is_read, []), figures
+        moved = merge_of(unbound, with_figures(**figures))
+        assert (len(moved.in_use), len(moved.doubtful), moved.on_warren, conflicts(moved)) == (is_read, not is_read, [], []), figures
         assert bool(merge_of(unbound, sample(), records=moved.settled).in_use) == is_read, "a consumer that reconnects needs it"
-        retired = merge_of({**unbound, "exchanges": []}, read_by(**figures))
+        retired = merge_of({**unbound, "exchanges": []}, with_figures(**figures))
         assert (names(retired.doubtful), retired.on_warren) == ([] if is_read else ["delete shop"], []), figures
-        returned = merge_of(read_by(**figures), unbound, records=from_warren)
+        returned = merge_of(with_figures(**figures), unbound, records=from_warren)
         assert not returned.withdrawals() and returned.differing, figures
     rollback = unittest.mock.Mock(merge=merge_of(unbound, sample()), document=sample(), present=unbound, findings=[])
     assert not Plan._to_rabbitmq(rollback)["bindings"], "an application that moves back binds again by itself"
-    accepted = merge_of(unbound, sample(), records={change.entry.key: change.base for change in merge_of(unbound, sample()).doubtful})
-    assert not (conflicts(accepted) or accepted.on_warren or accepted.on_rabbitmq)
 
 
 def test_exchanges_that_lead_to_a_queue_stay():
@@ -113,7 +131,8 @@ def test_exchanges_that_lead_to_a_queue_stay():
     copied = merge_of(chained, chained).settled
     merge = merge_of(bare, chained, records=copied)
     assert (names(merge.doubtful), merge.on_warren) == (["delete front", "delete shop"], [])
-    assert names(merge_of({**bare, "queues": []}, chained, records=copied).on_warren) == ["delete front", "delete orders", "delete shop"]
+    idle = {**chained, "queues": [], "bindings": chained["bindings"][1:]}
+    assert names(merge_of({**bare, "queues": []}, idle, records=copied).on_warren) == ["delete front", "delete shop"]
     read = {**chained, "queues": [{**queue, "tags": ["app"]} for queue in chained["queues"]]}
     for on_rabbitmq in (bare, {**chained, "bindings": sample()["bindings"]}):
         merge = merge_of(on_rabbitmq, read, records=copied)
@@ -121,7 +140,7 @@ def test_exchanges_that_lead_to_a_queue_stay():
     entries = [Entry(kind, item) for kind in ("queues", "exchanges", "bindings") for item in chained[kind] if item.get("durable", True)]
     from_warren = {entry.key: [*entry.digests, FROM_WARREN] for entry in entries}
     assert not merge_of(chained, bare, records=from_warren).withdrawals()
-    assert len(merge_of(chained, {**bare, "queues": []}, records=from_warren).withdrawals()) == 3
+    assert len(merge_of(idle, {**bare, "queues": []}, records=from_warren).withdrawals()) == 2
 
 
 def test_parts_of_a_user():
@@ -227,12 +246,11 @@ def check_carried_over(warren):
     assert get("/api/global-parameters/changed")["value"] == 200
     for kind in ("policies", "operator-policies"):
         assert [(one["name"], one["definition"]) for one in get(f"/api/{kind}")] == [("changed", {"max-length": 20})]
-    assert not any(find(f"/api/{path}") for path in ("users/leaver", "global-parameters/deleted", "exchanges/%2F/unbound", "vhosts/unused",
-                                                     "queues/%2F/unused"))
+    assert not any(find(f"/api/{path}") for path in ("users/leaver", "global-parameters/deleted", "exchanges/%2F/unbound", "vhosts/unused"))
     assert get("/api/queues/%2F/redeclared")["arguments"]["x-max-length"] == 5 and get("/api/exchanges/%2F/retyped")["type"] == "direct"
     assert (bound_keys(warren, "shop"), bound_keys(warren, "retyped")) == (["a/b c~", "kept"], ["key"])
     assert bound_keys(warren, "retired") == ["key"]
-    assert find("/api/queues/%2F/filled") and find("/api/queues/filled/only%20here")
+    assert find("/api/queues/%2F/unused") and find("/api/queues/%2F/filled") and find("/api/queues/filled/only%20here")
 
 
 def new_objects_reach_rabbitmq(both):
@@ -249,8 +267,8 @@ def new_objects_reach_rabbitmq(both):
         for key in ("moved", "clicks"):
             kit.publish(connection, key, [b"of RabbitMQ"], "moved")
     warren.api.delete("/api/queues/%2F/short-lived")
-    both.migrate("start")
-    assert not any(side.api.find("/api/queues/%2F/short-lived") for side in (rabbit, warren))
+    assert "delete them on RabbitMQ too if they are not needed: queue 'short-lived'" in both.migrate("start")
+    assert rabbit.api.find("/api/queues/%2F/short-lived") and not warren.api.find("/api/queues/%2F/short-lived")
     assert warren.read("clicks", 2) == [b"of Warren", b"of RabbitMQ"]
 
 
@@ -274,7 +292,7 @@ def temporary_objects_reach_rabbitmq(both):
         kit.get(connection, "polled")
         kit.wait_for("the statistics have the poll", lambda: warren.api.get("/api/queues/events/polled").get("message_stats"))
         kit.declare(connection, "celery@host.celery.pidbox", exclusive=True)
-        assert "such as ping, must be sent to the broker of these workers: 'celery@host" in both.migrate("status")
+        assert "if they ask these workers from the other broker: 'celery@host" in both.migrate("status")
         for _ in range(2):
             assert "move them before or with their publishers: 'narrow'" in both.migrate("start")
             kit.wait_for("the proxy is bound", lambda: rabbit.api.get("/api/exchanges/events/own/bindings/source"))
@@ -342,7 +360,7 @@ def changes(version):
         kit.wait_for("Warren counts the messages", lambda: warren.api.get("/api/queues/%2F/filled")["messages"] == 1)
         status = both.status()
         assert {"broker": "Warren", "action": "delete", "definition": "user 'leaver'"} in status["changes"], status
-        assert len(status["conflicts"]) == 3 and "user 'disputed'" in status["conflicts"] and admits(warren, "leaver", "old")
+        assert status["conflicts"] == ["user 'disputed'"] and admits(warren, "leaver", "old")
         with rabbit.connected():
             output = both.migrate("start")
         assert "messages or clients there: queue 'filled' in vhost '/', vhost 'filled'\n" in output and "user 'disputed'" in output, output

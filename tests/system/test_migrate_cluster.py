@@ -122,8 +122,8 @@ def test_start_waits_for_subscribers(monkeypatch):
         """Each pause brings the next listing of bindings. Returns the number of pauses, and the queues in the note."""
         def broker(listings):
             others = {"/api/exchanges": [{"vhost": "/", "name": exchange}], "/api/queues": []}
-            return types.SimpleNamespace(listing=lambda path: others.get(path.partition("?")[0],
-                                                                         listings[min(len(pauses), len(listings) - 1)]))
+            return types.SimpleNamespace(title="a broker", listing=lambda path: others.get(path.partition("?")[0],
+                                                                                           listings[min(len(pauses), len(listings) - 1)]))
 
         pauses, store = [], unittest.mock.Mock()
         monkeypatch.setattr("ctl.migrate.migrate_link.time", types.SimpleNamespace(sleep=pauses.append, monotonic=lambda: len(pauses)))
@@ -155,15 +155,17 @@ def test_quorum_proxies_need_the_feature_flag():
 
 def test_risks_of_outages():
     """Short expiries and clusters that cannot replicate a proxy are risks, and the other limits that a pause can reach are named"""
-    def kinds_for(nodes):
+    def kinds_for(nodes, version="3.10.8"):
+        replies = {"/api/nodes": [{"name": f"rabbit@{number}"} for number in range(nodes)], "/api/overview": {"rabbitmq_version": version}}
         api = unittest.mock.Mock()
-        api.get = api.find = lambda path: [{"name": f"rabbit@{number}"} for number in range(nodes)] if "nodes" in path else []
+        api.get = api.find = lambda path: replies.get(path.partition("?")[0], [])
         return [finding.kind for finding in node_risks(Rabbit(api, None, [], None))]
 
     def names(findings):
         return [[name.split("'")[1] for name in finding.names] for finding in findings]
 
     assert [kinds_for(nodes) for nodes in (1, 2, 3)] == [[], ["outage"], []]
+    assert kinds_for(2, "4.3.0") == [None], "a nack loses no confirmed message"
     queues = {("/", name): queue for name, queue in {
         "brief": {"arguments": {"x-expires": 5000}}, "by policy": {"effective_policy_definition": {"expires": 60000}},
         "day": {"arguments": {"x-expires": 86400000}}, "plain": {}, "pidbox": {"auto_delete": True, "arguments": {"x-expires": 10000}},
@@ -184,6 +186,8 @@ def test_expiries_of_a_running_migration():
     assert severities(None) == [("risk", "a"), ("risk", "b")]
     assert severities({"vhosts": ["a"]}) == [("risk", "b"), ("note", "a")]
     assert severities({"vhosts": None}) == [("note", "a"), ("note", "b")]
+    plan.queues, plan.target_queues = {}, plan.queues
+    assert severities(None) == [("note", "a"), ("note", "b")], "nothing of a queue that only the target has is moved"
 
 
 def test_bindings_between_exchanges_are_named():

@@ -92,9 +92,10 @@ def returned_streams(migration: Migration, plan: migrate_check.Plan) -> list[Fin
 
 def outage_risks(plan: migrate_check.Plan, rabbit: Rabbit, state: Item | None) -> list[Finding]:
     """They are only notes for the vhosts that are being migrated already. A refusal would leave their links running, and would only keep
-    their definitions from being copied."""
-    def expiry_risks(is_migrated: bool) -> list[Finding]:
-        return migrate_outages.expiry_risks(*({key: queue for key, queue in queues.items() if covers(key[0]) == is_migrated}
+    their definitions from being copied. The same goes for a queue that only the target has, because nothing of it is moved."""
+    def expiry_risks(is_note: bool) -> list[Finding]:
+        return migrate_outages.expiry_risks(*({key: queue for key, queue in queues.items()
+                                               if (covers(key[0]) or key not in plan.queues) == is_note}
                                               for queues in (plan.queues, plan.target_queues)))
 
     def covers(vhost: str) -> bool:
@@ -258,6 +259,7 @@ def rollback(call: Call) -> Report:
     obstacles = Ending(migration).unaccepted_obstacles(plan)
     if not obstacles:
         return complete(migration)
+    link_notes += migrate_link.await_subscribers(migration.warren, migration.rabbit, migration.store, plan.queues, call.timeout)
     return report(["Messages go to the broker where they are read. Move the clients back, and run this command again to complete the "
                    "rollback."],
                   [*plan.findings, *definition_notes(migration, plan), *link_notes,

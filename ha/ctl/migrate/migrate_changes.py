@@ -7,13 +7,12 @@ from ..cli.call import Call
 from ..cli.outcome import Refused
 from ..client.api import Api, path_of, quote
 from ..topology import definitions
-from .migrate_brokers import Item, Rabbit, is_link_consumer, is_stream, key_of
+from .migrate_brokers import Item, Rabbit, is_link_consumer, key_of
 from .migrate_entries import KINDS, LOGINS, USER_LIMITS, VHOST_LIMITS, Entry, document_of, fingerprint
 from .migrate_findings import NOTE, Finding, about, risk
 from .migrate_link import proxy_bindings
 from .migrate_merge import CHANGE, CREATE, DELETE, Change, Merge, Updates
 from .migrate_state import Store
-from .migrate_stream_client import reading
 
 NO_NAME = "^$"      # a policy's pattern that matches no queue
 CONFLICTS = "changes"   # the kind of risk
@@ -81,8 +80,6 @@ def change_rabbitmq(rabbit: Rabbit, store: Store, changes: list[Change]) -> list
                 _declare(rabbit.api, change.entry)
                 for path in replaced:
                     rabbit.api.find_and_delete(path)
-            elif change.entry.kind == "queues" and not _is_unused(rabbit, change.entry.item):
-                continue
             else:
                 _delete(rabbit.api, change.entry)
             done.append(change)
@@ -98,15 +95,13 @@ def conflicts(merge: Merge) -> list[Finding]:
     """Returns the changes on RabbitMQ that only the operator can decide about."""
     return [*risk(CONFLICTS, "these definitions are in conflict, because they were changed or deleted on RabbitMQ and also changed in "
                              "Warren, where they stay valid; make them equal, or accept Warren's", _labels(merge.conflicts)),
-            *risk(CONFLICTS, "these were deleted on RabbitMQ, but still route messages in Warren, because a moved application may have "
-                             "declared them again; delete them in Warren too, or accept Warren's", _labels(merge.doubtful)),
             *risk(CONFLICTS, "these users were changed or deleted on RabbitMQ, but stay valid in Warren, because you would be locked out; "
                              "repeat the command as another administrator of Warren", _labels(merge.protected))]
 
 
 def accept_conflicts(store: Store, merge: Merge) -> None:
     """Records RabbitMQ's changes as seen, so that Warren keeps its definitions until RabbitMQ changes them again."""
-    store.update_base({change.entry.key: change.base for change in (*merge.conflicts, *merge.doubtful, *merge.protected)})
+    store.update_base({change.entry.key: change.base for change in (*merge.conflicts, *merge.protected)})
 
 
 def remarks(merge: Merge, is_forward: bool) -> list[Finding]:
@@ -122,6 +117,10 @@ def remarks(merge: Merge, is_forward: bool) -> list[Finding]:
             *about(NOTE, "only Warren has these definitions, and they are not copied to RabbitMQ", (entry.label() for entry in own)),
             *about(NOTE, "these were deleted on RabbitMQ, but Warren keeps them, because they have messages or clients there",
                    (entry.label() for entry in merge.in_use if is_forward)),
+            *about(NOTE, "these were deleted on RabbitMQ, but stay in Warren, because a moved application may have declared them again; "
+                         "delete them in Warren too if they are not needed", _labels(merge.doubtful if is_forward else [])),
+            *about(NOTE, "these were deleted in Warren, but stay on RabbitMQ, because an application that has moved back may have declared "
+                         "them again; delete them on RabbitMQ too if they are not needed", (entry.label() for entry in merge.abandoned)),
             *about(NOTE, "RabbitMQ does not list these definitions, but a part of it is down, so they are not deleted in Warren",
                    (entry.label() for entry in merge.postponed))]
 
@@ -176,12 +175,3 @@ def _delete_in_warren(api: Api, entries: list[Entry], refusals: dict[str, str]) 
             if entry.kind in LOGINS or refused.status not in (400, 403, 409, 412):
                 raise
             refusals[entry.key] = f"{entry.label()} ({refused.text})"
-
-
-def _is_unused(rabbit: Rabbit, queue: Item) -> bool:
-    """RabbitMQ has no conditional deletion of quorum queues and streams."""
-    if is_stream(queue):
-        with reading(rabbit, key_of(queue)) as reader:
-            if list(reader.chunks(None, 1)):
-                return False
-    return rabbit.count([key_of(queue)]).get(key_of(queue)) == (0, 0)

@@ -32,10 +32,11 @@ def keys_where(queues: dict[Key, Item], test: typing.Callable[[Item], typing.Any
 class Plan:
     """What a migration or a rollback would copy at this moment. `missing` has the definitions to import into the target."""
 
-    def __init__(self, history: History, rabbit: Rabbit, warren: Broker, administrator: str | None, is_forward: bool) -> None:
+    def __init__(self, history: History, rabbit: Rabbit, warren: Broker, administrator: str | None, is_forward: bool,
+                 is_ending: bool = False) -> None:
         old, new = (Snapshot(broker, migrate_limits.current_queues) for broker in (rabbit, warren))
         source, target = (old, new) if is_forward else (new, old)
-        self.merge = Merge(history, old, new, administrator)
+        self.merge = Merge(history, old, new, administrator, is_ending and is_forward)
         self.queues, self.target_queues, self.present = source.queues, dict(target.queues), target.whole
         self.document, self.links = source.document, source.links
         self.vhosts = [vhost["name"] for vhost in old.document["vhosts"]]
@@ -44,11 +45,12 @@ class Plan:
         self.missing = self._to_warren() if is_forward else self._to_rabbitmq()
 
     def _to_warren(self) -> Item:
-        """Also takes the queues that are about to be deleted or replaced out of the plan."""
-        for queues, changes in ((self.target_queues, self.merge.on_warren), (self.moved, self.merge.on_rabbitmq)):
-            for action, entry, _ in changes:
-                if entry.kind == "queues" and action != CREATE:
-                    queues.pop(key_of(entry.item), None)
+        """Also takes the queues that are about to be replaced, or are not copied, out of the plan."""
+        for action, entry, _ in self.merge.on_warren:
+            if entry.kind == "queues" and action != CREATE:
+                self.target_queues.pop(key_of(entry.item), None)
+        for key in self.merge.abandoned_queues():
+            self.moved.pop(key, None)
         return {**{key: self.document[key] for key in VERSION_KEYS if key in self.document},
                 **migrate_changes.import_of(self.merge.on_warren)}
 

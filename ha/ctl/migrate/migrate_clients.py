@@ -55,8 +55,8 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
         *about(NOTE, "the other broker reaches these temporary queues only by bindings and reply_to, so clients that send to them by name "
                      "must move together with their consumers",
                with_readers(key for key in temporary[0] ^ temporary[1] if not key[1].startswith(GENERATED_NAMES))),
-        *about(NOTE, "a reply through an exchange is lost if its queue is only seconds old and reply_to does not name it, so Celery's "
-                     "control and inspect commands, such as ping, must be sent to the broker of these workers",
+        *about(NOTE, "replies from Warren to a new queue on RabbitMQ take some seconds, so give Celery's control and inspect commands, "
+                     "such as ping, a --timeout of 10 s or more if they ask these workers from the other broker",
                with_readers(key for key in temporary[0] | temporary[1] if key[1].endswith(".celery.pidbox") and
                             not key[1].endswith(".reply.celery.pidbox"))),
         *about(NOTE, "both brokers have these temporary queues, which are not bridged, so their publishers and consumers must move "

@@ -54,6 +54,7 @@ class Ending:
 
         If it fails or is interrupted, the links follow the readers again."""
         migration, deadline = self.migration, time.monotonic() + self.migration.call.timeout
+        migration.is_ending = True
         plan = migration.plan()
         migration.apply(plan, is_finishing=True)
         self._refuse_obstacles(plan)

@@ -6,7 +6,7 @@ import typing
 
 from ..cli.outcome import Refused
 from ..client.api import Api, path_of, quote
-from .migrate_brokers import LINK_PREFIX, OWN_NAME, Broker, Item, Key, Rabbit, is_link_object, key_of, length_of, named
+from .migrate_brokers import HISTORY, LINK_PREFIX, OWN_NAME, Broker, Item, Key, Rabbit, is_link_object, key_of, length_of, named
 from .migrate_entries import fingerprint
 from .migrate_findings import NOTE, Finding, about
 from .migrate_state import Store, name_for
@@ -16,6 +16,7 @@ PROXY_PREFIX = f"{LINK_PREFIX}queue."
 PREFETCH = 1000     # It is fixed, because a shovel replaces its consumer to change the prefetch, and could lose its turn.
 BIND_S = 3.0        # within which a link binds a proxy for a new binding, if it needs one
 SUBSCRIBERS_S = 60.0    # for new links to bind the proxies of all temporary queues
+STATUS_AGE_MS = 1000    # of a link's status, as a rule
 POLICY_KINDS = ("policies", "operator-policies")
 OBJECT_KINDS = ("exchanges", "queues", *POLICY_KINDS)
 DISCARDING_KEYS = {"message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit", "overflow"}
@@ -85,10 +86,12 @@ def trouble_of(status: Item | None, what: str, queue: str | None = None) -> str 
 
 def listing_notes(found: dict[str, Item]) -> list[Finding]:
     """`found` has the statuses."""
-    return about(NOTE, "Warren's nodes cannot reach RabbitMQ's management API; give migrate start another address with --management-url, "
-                       "or give the nodes more memory if the lists are too long. Until then, RabbitMQ's subscribers with temporary queues "
-                       "and its polling workers must move before or with their publishers",
-                 (status["listing_error"] for status in found.values() if status.get("listing_error")))
+    return [*about(NOTE, "Warren's nodes cannot reach RabbitMQ's management API; give migrate start another address with --management-url, "
+                         "or give the nodes more memory if the lists are too long. Until then, RabbitMQ's subscribers with temporary "
+                         "queues and its polling workers must move before or with their publishers",
+                   (status["listing_error"] for status in found.values() if status.get("listing_error"))),
+            *about(NOTE, f"Warren refuses the link's queue {HISTORY}, so a new binding on RabbitMQ misses Warren's messages for some "
+                         "seconds", (status["history_error"] for status in found.values() if status.get("history_error")))]
 
 
 def proxy_counts(broker: Broker) -> dict[Key, int]:
@@ -125,14 +128,28 @@ def proxy_bindings(rabbit: Rabbit, bindings: list[Item]) -> dict[str, set[str]]:
     return found
 
 
-def await_subscribers(rabbit: Broker, warren: Broker, store: Store, queues: dict[Key, Item], timeout: float) -> list[Finding]:
-    """Waits until Warren's messages reach the exclusive and auto-delete queues among RabbitMQ's `queues`, through their proxies.
+def await_proxies(store: Store, vhosts: set[str], timeout: float) -> None:
+    """Waits until the running links of these vhosts have bound the proxies for RabbitMQ's present bindings. Call it before Warren gets
+    those bindings, because the history is routed again only to queues that have a proxy."""
+    def is_behind(status: Item) -> bool:
+        if status.get("migrated_vhost") not in vhosts or not status["has_listing"] or status["drain"] or status["state"] != "running":
+            return False
+        return bool(status["bridged_ms"] < wanted_ms.setdefault((status["name"], status["node"]), status["clock_ms"] + STATUS_AGE_MS))
+
+    wanted_ms: dict[tuple[str, str], int] = {}  # Each node has a clock of its own.
+    deadline = time.monotonic() + min(SUBSCRIBERS_S, timeout)
+    while vhosts and sum(map(is_behind, statuses(store).values())) and time.monotonic() < deadline:
+        time.sleep(BIND_S / 6)
+
+
+def await_subscribers(source: Broker, target: Broker, store: Store, queues: dict[Key, Item], timeout: float) -> list[Finding]:
+    """Waits until the target's messages reach the exclusive and auto-delete queues among the source's `queues`, through their proxies.
 
     A note names those that the links cannot bridge, or have not bridged in time."""
     def bindings() -> dict[str, Item]:
         """Returns them by the fingerprints of the proxies' bindings. Each broker's log, trace and events are its own."""
         return {fingerprint("bindings", {**one, "destination": PROXY_PREFIX + one["destination"]}): one
-                for one in rabbit.listing("/api/bindings")
+                for one in source.listing("/api/bindings")
                 if one["destination_type"] == "queue" and (one["vhost"], one["destination"]) in temporary and one["source"] and
                 not one["source"].startswith(("amq.rabbitmq.", LINK_PREFIX))}
 
@@ -145,17 +162,17 @@ def await_subscribers(rabbit: Broker, warren: Broker, store: Store, queues: dict
     deadline = time.monotonic() + min(SUBSCRIBERS_S, timeout)
     unbound = bindings() if temporary else {}
     while unbound:
-        # A queue that Warren has too gets no proxy, and another note names it.
-        present = set(map(key_of, warren.listing("/api/queues?columns=name,vhost")))
-        exchanges = set(map(key_of, warren.listing("/api/exchanges?columns=name,vhost")))
-        links, bound = statuses(store), {fingerprint("bindings", one) for one in warren.listing("/api/bindings")}
+        # A queue that the target has too gets no proxy, and another note names it.
+        present = set(map(key_of, target.listing("/api/queues?columns=name,vhost")))
+        exchanges = set(map(key_of, target.listing("/api/exchanges?columns=name,vhost")))
+        links, bound = statuses(store), {fingerprint("bindings", one) for one in target.listing("/api/bindings")}
         unbound = {key: one for key, one in unbound.items() if key not in bound and (one["vhost"], one["destination"]) not in present}
         if not any(map(is_expected, unbound.values())) or time.monotonic() >= deadline:
             break
         time.sleep(BIND_S / 6)
         unbound = {key: one for key, one in bindings().items() if key in unbound}
-    return about(NOTE, "the link has not bound a proxy for these temporary queues of RabbitMQ, so they miss messages that are published "
-                       "in Warren; repeat the command, or move their subscribers before or with their publishers",
+    return about(NOTE, f"the link has not bound a proxy for these temporary queues of {source.title}, so they miss the messages of "
+                       f"{target.title}'s publishers; repeat the command, or move their subscribers before or with their publishers",
                  (named((one["vhost"], one["destination"])) for one in unbound.values()))
 
 

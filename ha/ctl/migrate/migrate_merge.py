@@ -36,10 +36,14 @@ class History(typing.NamedTuple):
 
 
 class Merge:
-    """The changes that are due. `administrator` is the user who runs the command, if Warren knows one."""
+    """The changes that are due. `administrator` is the user who runs the command, if Warren knows one.
 
-    def __init__(self, history: History, rabbit: Snapshot, warren: Snapshot, administrator: str | None) -> None:
+    A deleted queue is never deleted on the other broker. An application that deletes its queue when it stops can have declared it
+    there, which leaves no trace. `is_ending` says that RabbitMQ must not keep any message."""
+
+    def __init__(self, history: History, rabbit: Snapshot, warren: Snapshot, administrator: str | None, is_ending: bool = False) -> None:
         self.history, self.rabbit, self.warren, self.administrator = history, rabbit, warren, administrator
+        self.is_ending = is_ending
         self.on_warren: list[Change] = []
         self.on_rabbitmq: list[Change] = []
         self.settled: Updates = {}              # records that change without a change on a broker
@@ -47,6 +51,7 @@ class Merge:
         self.doubtful: list[Change] = []        # deletions of what a moved application may have declared again in Warren
         self.protected: list[Change] = []       # changes that would lock the administrator out
         self.in_use: list[Entry] = []           # deleted on RabbitMQ, but with messages or clients on Warren
+        self.abandoned: list[Entry] = []        # created and deleted in Warren, and unused on RabbitMQ, which keeps them
         self.postponed: list[Entry] = []        # absent from RabbitMQ while a part of it is down
         self.differing: list[Entry] = []        # changed or deleted only on Warren
         self.only_on_warren: list[Entry] = []
@@ -71,6 +76,10 @@ class Merge:
     def withdrawals(self) -> list[Change]:
         """Returns the deletions on RabbitMQ. They concern only what the migration has declared there."""
         return [change for change in self.on_rabbitmq if change.action == DELETE]
+
+    def abandoned_queues(self) -> set[Key]:
+        """Returns RabbitMQ's queues that are not copied, because they were deleted in Warren."""
+        return {key_of(entry.item) for entry in self.abandoned if entry.kind == "queues"}
 
     def clashes(self) -> list[str]:
         """Describes the queues and exchanges that have other properties on Warren, and that the merge cannot replace."""
@@ -173,7 +182,10 @@ class Merge:
         owners = theirs.owners()
         if any(key not in self._present and key not in self._created for key in owners):
             return
-        if theirs.digests == base and self._is_from_warren(theirs) and self._may_withdraw(theirs):
+        is_own = theirs.digests == base and self._is_from_warren(theirs)
+        if is_own and self._is_abandoned(theirs):
+            self.abandoned.append(theirs)
+        elif is_own and theirs.kind != "queues" and self._may_withdraw(theirs):
             self.on_rabbitmq.append(Change(DELETE, theirs, None))
             self._deleted.add(theirs.key)
         # A queue has to come back after it was deleted in Warren, because its messages need it, and so do its vhost and its exchanges.
@@ -192,8 +204,16 @@ class Merge:
         """Returns True if RabbitMQ's users have not begun to use what the migration has declared there."""
         if self._routes_messages(theirs, self._rabbit_bindings):
             return False
-        return all(self._is_from_warren(binding) for binding in self._rabbit_bindings.get(theirs.key, ())) and \
-            not (theirs.kind == "queues" and length_of(self.rabbit.queues[key_of(theirs.item)]))
+        return all(self._is_from_warren(binding) for binding in self._rabbit_bindings.get(theirs.key, ()))
+
+    def _is_abandoned(self, theirs: Entry) -> bool:
+        """Returns True for a queue that Warren does not need back, and for an exchange that leads only to such queues."""
+        if theirs.kind == "queues":
+            key = key_of(theirs.item)
+            may_have_messages = length_of(self.rabbit.queues[key]) or is_stream(theirs.item)    # Only a copy verifies a stream.
+            return key not in self._read_on_rabbitmq and not (self.is_ending and may_have_messages)
+        queues = {_bound_queue(binding) for binding in _bindings_behind(theirs, self._rabbit_bindings)} - {None}
+        return theirs.kind == "exchanges" and bool(queues) and queues <= self.abandoned_queues()
 
     # --- only Warren has it ---
 
@@ -204,10 +224,15 @@ class Merge:
             return      # RabbitMQ deletes it by itself once its clients have moved.
         if self.rabbit.outage and (ours.kind in ("vhosts", *TOPOLOGY) or self.rabbit.outage.is_partition):
             self.postponed.append(ours)
+        elif ours.kind == "queues" and not is_stream(ours.item) and self._serves_readers(ours) and ours.key in self._selected and \
+                self._may_declare(ours):
+            self._declare(ours)     # RabbitMQ's publishers may send to it by its name.
         elif self._is_kept(ours) or self._is_in_use(ours) or self._serves_readers(ours):
             self.in_use.append(ours)
             if not self._is_kept(ours) and (self._has_clients(ours) or self._serves_readers(ours)):
                 self.settled[ours.key] = [*base, KEPT]
+        elif ours.kind == "queues":
+            self.doubtful.append(Change(DELETE, ours, OWN))
         elif ours.digests != base or self._has_own_parts(ours):
             self.conflicts.append(Change(DELETE, ours, OWN))
         elif ours.kind in ("bindings", "exchanges") and self._routes_messages(ours, self._warren_bindings):
@@ -312,6 +337,10 @@ class Merge:
     @functools.cached_property
     def _read_on_warren(self) -> set[Key]:
         return _read_queues(self.warren)
+
+    @functools.cached_property
+    def _read_on_rabbitmq(self) -> set[Key]:
+        return _read_queues(self.rabbit)
 
     @functools.cached_property
     def _expiring(self) -> set[tuple[str, str]]:

@@ -1,6 +1,7 @@
 """Finds what could lose messages if a link or a node of RabbitMQ is down during a migration."""
 
 import math
+import re
 
 from . import migrate_limits
 from .migrate_brokers import Item, Key, Rabbit, is_stream, is_temporary, named
@@ -8,6 +9,7 @@ from .migrate_findings import NOTE, Finding, about, risk
 
 # The link renews a queue after a third of its expiry, so this outlasts a failover and a restart of a node.
 SAFE_EXPIRY_MIN = 10
+NACKING_VERSION = (4, 3)    # It nacks a message for a classic queue whose node is down. RabbitMQ 3.10 confirms and loses it.
 
 
 def expiry_risks(*queues: dict[Key, Item]) -> list[Finding]:
@@ -19,11 +21,14 @@ def expiry_risks(*queues: dict[Key, Item]) -> list[Finding]:
 
 
 def node_risks(rabbit: Rabbit) -> list[Finding]:
-    """A single node is no such risk, because it has no publishers while it is down."""
+    """A single node is no such risk, because it has no publishers while it is down. It is only a note if RabbitMQ nacks."""
     nodes = [node["name"] for node in rabbit.api.get("/api/nodes?columns=name")]
-    return risk("outage", "RabbitMQ cannot replicate the link's proxy queues, so it refuses or loses messages for moved subscribers while "
-                          "one of these nodes is down; run three nodes with the feature flag quorum_queue, or keep all nodes running",
-                nodes if len(nodes) > 1 and not rabbit.has_redundancy() else [])
+    if len(nodes) < 2 or rabbit.has_redundancy():
+        return []
+    text = ("RabbitMQ cannot replicate the link's proxy queues, so it refuses or loses messages for moved subscribers while one of these "
+            "nodes is down; run three nodes with the feature flag quorum_queue, or keep all nodes running")
+    version = tuple(map(int, re.findall(r"\d+", rabbit.api.get("/api/overview")["rabbitmq_version"])))
+    return about(NOTE, text, nodes) if version >= NACKING_VERSION else risk("outage", text, nodes)
 
 
 def pause_notes(on_rabbitmq: dict[Key, Item]) -> list[Finding]:

@@ -30,7 +30,7 @@ class Status:
                          *migrate_outages.pause_notes(self.rabbit.queues),
                          *migrate_clients.must_move_together(migration.rabbit, migration.warren, self.rabbit.queues, self.warren.queues,
                                                              migration.is_forward)]
-        self.data: Item = {"direction": migration.state["direction"], "queues": self._rows(),
+        self.data: Item = {"direction": migration.state["direction"], "queues": self._rows(merge.abandoned_queues()),
                            "clients": [migrate_clients.describe(client) for client in migration.source.clients()],
                            "waiting_for_rabbitmq": self._waiting_for_rabbitmq(),
                            "changes": migrate_changes.pending(merge, migration.is_forward),
@@ -50,7 +50,7 @@ class Status:
                 f"Clients that are still connected to {migration.source.title}: {len(data['clients'])}",
                 *(f"  {line}" for line in migrate_clients.grouped(data["clients"]))]
 
-    def _rows(self) -> list[Item]:
+    def _rows(self, abandoned: set[Key]) -> list[Item]:
         migration, queues = self.migration, self.source.queues
         permitted = migration.permitted_vhosts()
         new = {key for key, queue in queues.items() if migration.is_forward and not is_temporary(queue) and
@@ -61,7 +61,9 @@ class Status:
         proxies = migrate_link.proxy_counts(migration.source)
         rows = []
         for key in sorted({*counts, *new, *copied, *expiring}):
-            if key in new:
+            if key in abandoned:
+                count, state = length_of(queues[key]), "deleted in Warren"
+            elif key in new:
                 count, state = length_of(queues[key]), f"new; run {self.command}"
             elif key in expiring:
                 count, state = length_of(queues[key]), "unused; it is left to expire"

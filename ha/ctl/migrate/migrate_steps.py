@@ -10,7 +10,8 @@ from ..cli.outcome import TEMPORARY, Failure, Refused
 from ..cli.progress import Progress
 from ..client.api import path_of
 from ..topology import definitions
-from . import migrate_changes, migrate_check, migrate_definitions, migrate_held, migrate_limits, migrate_link, migrate_streams
+from . import (migrate_changes, migrate_check, migrate_definitions, migrate_held, migrate_limits, migrate_link, migrate_proxy_limits,
+               migrate_streams)
 from .migrate_brokers import OWN_NAME, Broker, Item, Key, Rabbit, SourceApi, is_stream, is_temporary, key_of, length_of, named, setting_of
 from .migrate_check import Plan
 from .migrate_entries import TOPOLOGY
@@ -46,6 +47,7 @@ class Migration:
         self.accepted_kinds: list[str] = call.option("accept", [])
         self.progress = Progress("migrate", call.quiet)
         self.notes: list[Finding] = []  # about what this command has changed
+        self.is_ending = False          # This command is moving the last messages.
 
     @staticmethod
     def begin(call: Call, rabbit: Rabbit, state: Item) -> "Migration":
@@ -80,7 +82,7 @@ class Migration:
         return bool(state) and all(state[key] == self.state[key] for key in ("login", "direction", "is_finishing", "vhosts"))
 
     def plan(self) -> Plan:
-        return make_plan(self.call, self.rabbit, self.warren, self.is_forward)
+        return make_plan(self.call, self.rabbit, self.warren, self.is_forward, self.is_ending)
 
     def apply(self, plan: Plan, drain: bool = False, is_finishing: bool = False) -> None:
         """Reconciles the definitions, gives every vhost its link, and brings the streams up to date.
@@ -104,6 +106,8 @@ class Migration:
         self._refuse_risks(plan, "The migration continues.")
         self._grant_on_rabbitmq(plan)
         if self.is_forward:
+            if not is_finishing:
+                migrate_link.await_proxies(self.store, {one["vhost"] for one in plan.missing["bindings"]}, self.call.timeout)
             self._change_warren(plan)
             self._change_rabbitmq(plan, is_finishing)
             self.add_notes(migrate_held.hold(self.store, self.rabbit, plan.links, is_finishing))
@@ -241,6 +245,7 @@ class Migration:
         self._stop_shovels(lambda name: name not in shovels)
         vhosts = self._linked_vhosts(plan)
         self._protect_proxies(vhosts)
+        self._limit_proxies(plan)
         migrate_link.keep_only(self.store, LINK, set(map(migrate_link.link_name, vhosts)))
         self.write_links(vhosts, drain)
         self.store.write(shovels, SHOVEL)
@@ -251,6 +256,13 @@ class Migration:
             if broker is self.warren:
                 self.grant_on_warren({vhost for _, vhost, _ in policies})
             migrate_link.protect_proxies(broker, policies)
+
+    def _limit_proxies(self, plan: Plan) -> None:
+        for broker, real_queues in ((self.source, plan.target_queues), (self.target, plan.queues)):
+            policies = migrate_proxy_limits.changes(broker, real_queues)
+            if broker is self.warren:
+                self.grant_on_warren({vhost for vhost, _ in policies})
+            migrate_proxy_limits.apply(broker, policies)
 
     def write_links(self, vhosts: list[str], drain: bool) -> None:
         """A link that is unchanged keeps running. It needs no request to RabbitMQ."""
@@ -322,9 +334,9 @@ class Migration:
         return 0 if rest["compressed"] == rest["looked_at"] > 0 and rest["next"] is None else count
 
 
-def make_plan(call: Call, rabbit: Rabbit, warren: Broker, is_forward: bool) -> Plan:
+def make_plan(call: Call, rabbit: Rabbit, warren: Broker, is_forward: bool, is_ending: bool = False) -> Plan:
     """Includes the findings that stop a migration."""
-    plan = Plan(Store(call).history(), rabbit, warren, administrator_of(call), is_forward)
+    plan = Plan(Store(call).history(), rabbit, warren, administrator_of(call), is_forward, is_ending)
     if not is_forward:
         plan.findings += migrate_check.risks_of_limits(plan.moved, plan.target_queues, rabbit)
         plan.findings += about(CONFLICT, "RabbitMQ cannot create queues whose names begin with amq.; move their messages to other queues, "
