@@ -17,7 +17,7 @@ enum memory_share {
     MEMORY_RETAINED = 16,     /* A retained message is either in its page or in the output. */
     MEMORY_UNACKED = 8,       /* the index of one channel's unacknowledged messages */
     MEMORY_BLOCKS = 6,        /* what has been read from segments, and is cached */
-    MEMORY_CLEANER = 6,       /* the keys and marks of a stream that is being compacted */
+    MEMORY_CLEANER = 12,      /* the keys and marks of a stream that is being compacted */
     MEMORY_PRODUCERS = 6,     /* Kafka's idempotent producers */
     MEMORY_PENDING = 6,       /* forwarded messages that wait, and cannot be spilled to disk */
     MEMORY_ANNOTATIONS = 6,   /* what AMQP 1.0 consumers have added to queued messages */

@@ -1,6 +1,7 @@
 #include "node/queue/cleaner/pass.h"
 
 #include "base/mem.h"
+#include "base/u64.h"
 #include "node/queue/cleaner/marks.h"
 #include "node/queue/cleaner/survivors.h"
 
@@ -32,6 +33,7 @@ struct cleaner_pass {
     size_t header_size;
     size_t at, until; /* The segments from `at` up to `until` have yet to enter the current output. */
     bool has_output;
+    bool has_skipped; /* A segment has kept outdated messages, to save space. */
     /* While `is_reading`, only the job may use these, and `error`. */
     struct scan scan;
     struct marks marks;
@@ -134,6 +136,7 @@ static void on_scanned(void *arg, struct part piece, const struct err *err)
     bool is_at_end = !piece.blob || pass->scan.offset == pass->scan.segment->next;
     blob_unref(piece.blob);
     pass->is_reading = false;
+    if (pass->scan.work > 2 * SCAN_WORK) keyed_messages_close(&pass->reader); /* It has held a large batch. */
     if (err) pass->error = "a segment is unreadable";
     if (!pass->error && is_at_end) end_scan(pass);
     if (pass->is_destroyed) cleaner_pass_destroy(pass);
@@ -175,19 +178,29 @@ static bool may_follow(const struct cleaned_segment *segment, const struct clean
            segment->last_ms - first->first_ms <= age_ms;
 }
 
+static bool choose_single_input(struct cleaner_pass *pass, const struct compaction_view *view)
+{
+    const struct cleaned_segment *segment = &pass->marks.segments[pass->at];
+    uint32_t outdated = count_outdated(pass, segment);
+    bool pays = outdated && outdated >= segment->messages - outdated;
+    pass->has_skipped |= !pays && (outdated || (!pass->at && view->is_miscounted));
+    pass->until = pass->at + 1;
+    return pays;
+}
+
 /* Takes the segments from pass->at on that fit into one. Returns false if they are better left as they are. A segment with
  * any outdated message is rewritten, because a tombstone may expire only when no earlier value is left. */
 static bool choose_inputs(struct cleaner_pass *pass, const struct compaction_view *view)
 {
     const struct cleaned_segment *first = &pass->marks.segments[pass->at];
-    uint64_t bytes = 0;
+    uint64_t bytes = 0, small_bytes = u64_min(view->segment_bytes, COMPACTION_SEGMENT_BYTES) / SMALL_SHARE;
     bool must_rewrite = false;
     for (pass->until = pass->at; pass->until < pass->marks.until; pass->until++) {
         const struct cleaned_segment *segment = &pass->marks.segments[pass->until];
         uint32_t outdated = count_outdated(pass, segment);
         bool changes = outdated || (!pass->until && view->is_miscounted);
         bytes += segment->size - (outdated ? (uint64_t)segment->size * outdated / segment->messages : 0);
-        if (!changes && segment->size >= view->segment_bytes / SMALL_SHARE) break;
+        if (!changes && segment->size >= small_bytes) break;
         if (segment != first && (bytes > view->segment_bytes || !may_follow(segment, first, view->segment_age_ms)))
             break;
         must_rewrite |= changes;
@@ -205,9 +218,9 @@ static enum cleaner_state propose(struct cleaner_pass *pass, enum compact_op op,
     if (op == COMPACT_WRITE) command.batches = buf_slice(&pass->survivors.batches);
     chunk_writer_begin(&writer, 0, 0, 0);
     command_compact_encode(&writer, &command);
+    buf_close(&pass->survivors.batches);
     *chunk = chunk_writer_finish(&writer, 0);
     chunk_writer_close(&writer);
-    buf_close(&pass->survivors.batches);
     pass->awaits_entry = true;
     if (op == COMPACT_FINISH || op == COMPACT_CANCEL) pass->phase = PHASE_ENDING;
     return CLEANER_PROPOSES;
@@ -239,10 +252,12 @@ static enum compact_op advance_rewriting(struct cleaner_pass *pass, const struct
 {
     if (pass->at == pass->marks.until) {
         pass->phase = PHASE_MARKING;
-        return marks_next_window(&pass->marks) ? 0 : COMPACT_FINISH;
+        if (marks_next_window(&pass->marks)) return 0;
+        pass->is_withdrawn = pass->has_skipped;
+        return pass->has_skipped ? COMPACT_CANCEL : COMPACT_FINISH;
     }
     const struct cleaned_segment *first = &pass->marks.segments[pass->at];
-    pass->has_output = choose_inputs(pass, view);
+    pass->has_output = pass->params.saves_space ? choose_single_input(pass, view) : choose_inputs(pass, view);
     if (pass->has_output) survivors_init(&pass->survivors, first->first, first->first_stamp_ms);
     else pass->at++;
     return 0;

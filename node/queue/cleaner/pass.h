@@ -15,6 +15,9 @@ struct cleaner_pass_params {
     uint64_t queue;
     size_t memory_bytes;     /* for keys and marks. The pass also holds a few batches. */
     uint64_t seed;           /* for the hashes of keys */
+    /* The disk is nearly full. The pass rewrites only segments that lose half of their messages, and one at a time. If
+     * that leaves an outdated message, it does not count as a cleaning. */
+    bool saves_space;
     void (*wake)(void *arg); /* It is called when a read has ended. */
     void *arg;
 };

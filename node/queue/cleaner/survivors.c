@@ -60,6 +60,7 @@ static void close_batch(struct survivors *s, uint64_t end)
     line->size = (uint32_t)s->data.size;
     line->extra = (uint32_t)s->originals.size;
     put_batch(s, line, buf_slice(&s->data), buf_slice(&s->originals));
+    if (s->data.size > 2 * COMPRESSED_BYTES) buf_close(&s->data);
 }
 
 /* What the open batch cannot cover becomes Kafka batches without records. */

@@ -47,11 +47,14 @@ static bool start_pass(struct host *h)
     CHECK(!b->cleaning_group);
     if (!queue) return false;
     c->queue = queue;
+    c->saves_space = queue == c->short_queue || disk_credit_has_alarm(b);
+    if (queue == c->short_queue) c->short_queue = 0;
     c->pass = cleaner_pass_create(&(struct cleaner_pass_params){
         .machine = h->queues,
         .queue = queue,
         .memory_bytes = bytes ? u64_min(bytes, MEMORY_BYTES_MAX) : MEMORY_BYTES_MAX,
         .seed = hash_u64(b->now_ms),
+        .saves_space = c->saves_space,
         .wake = wake,
         .arg = h});
     b->cleaning_group = h->id;
@@ -140,7 +143,7 @@ static void offer_chunk(struct host *h)
         blob_unref(chunk);
         cleaner_pass_withdraw(c->pass);
         note_failure(h, "a node lacks the disk space for a new segment");
-        c->paused_until_ms = h->broker->now_ms + FAILED_PAUSE_MS;
+        c->short_queue = c->queue;
         wake(h);
     }
 }
@@ -154,7 +157,7 @@ static void take_step(struct host *h)
     if (state == CLEANER_PROPOSES) c->since_ms = h->broker->now_ms;
     if (state == CLEANER_FAILED) note_failure(h, cleaner_pass_error(c->pass));
     if (state == CLEANER_DONE) end_pass(h, 0);
-    else if (state == CLEANER_CANCELLED) end_pass(h, CANCELLED_PAUSE_MS);
+    else if (state == CLEANER_CANCELLED) end_pass(h, c->saves_space ? FAILED_PAUSE_MS : CANCELLED_PAUSE_MS);
     else if (state == CLEANER_FAILED || (is_uncommitted && h->broker->now_ms >= c->since_ms + COMMIT_TIMEOUT_MS))
         end_pass(h, FAILED_PAUSE_MS);
 }

@@ -17,6 +17,8 @@ struct cleaner {
     uint64_t queue;            /* of the running or the last pass */
     struct cleaner_pass *pass; /* NULL: none is running. */
     bool has_work;
+    bool saves_space;     /* See struct cleaner_pass_params. */
+    uint64_t short_queue; /* Its last pass has lacked disk space, so its next one saves space. */
     struct blob *chunk; /* a command that waits for disk space */
     uint64_t charge;    /* the disk space of the command that is being committed */
     uint64_t since_ms;  /* when the last command was made */

@@ -48,7 +48,7 @@ uint64_t compaction_due_ms(const struct queue *q)
     for (size_t i = 0; i < stream->segments.count && at_ms < due_ms; i++) {
         const struct log_run *r = &stream->segments.runs[i];
         sum = run_next(r->run) <= clean_end_of(stream) ? &clean : &dirty;
-        sum->bytes += run_size(r->run);
+        sum->bytes += run_size(r->run) + ((uint64_t)run_lines(r->run) * RUN_LINE_SIZE);
         sum->messages += segment_list_messages_in(&stream->segments, i);
         if (sum == &clean) continue;
         at_ms = u64_max(at_ms, cleanable_ms(q, i));

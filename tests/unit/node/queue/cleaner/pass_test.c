@@ -134,6 +134,23 @@ static void full_segments_without_outdated_messages_are_not_written_again(void *
     assert_true(t->written_bytes < 200);
 }
 
+static void on_a_full_disk_only_mostly_outdated_segments_are_rewritten(void **state)
+{
+    struct topic *t = *state;
+    update_keys(t, AS_KAFKA, 0, 400);
+    update_keys(t, AS_KAFKA, 399, 400);
+    update_keys(t, AS_KAFKA, 400, 400);
+    put_tombstone(t, 0);
+    put_value(t, 1);
+    wait_ms(t, SEGMENT_MS);
+    t->saves_space = true;
+    for (enum cleaner_state s; (s = step_cleaner(t)) != CLEANER_CANCELLED;) assert_int_not_equal(s, CLEANER_DONE);
+    assert_int_equal(check_topic(t), 803);
+    assert_true(t->written_bytes < 1000);
+    t->saves_space = false;
+    assert_int_equal(clean_after(t, TOMBSTONE_MS), 800); /* The tombstone has not begun to expire. */
+}
+
 static void the_count_is_corrected_after_a_deletion_within_a_compacted_segment(void **state)
 {
     struct topic *t = *state;
@@ -249,6 +266,7 @@ static void run_seed(uint64_t seed)
         uint32_t action = draw(&random, 100);
         const struct segment_list *segments = view_of(t->leader).segments;
         uint64_t first = segment_list_first(segments);
+        t->saves_space = !draw(&random, 4);
         if (action < 30) publish_some(t, &random, keys);
         else if (action < 45) wait_ms(t, draw(&random, 2 * SEGMENT_MS));
         else if (action < 47) abandon_pass(t);
@@ -259,6 +277,7 @@ static void run_seed(uint64_t seed)
         else
             for (unsigned n = 1U << draw(&random, 6); n--;) assert_int_not_equal(step_cleaner(t), CLEANER_FAILED);
     }
+    t->saves_space = false;
     t->settings.compaction.max_lag_ms = SEGMENT_MS;
     apply_settings(t);
     clean_after(t, SEGMENT_MS);
@@ -296,6 +315,7 @@ int main(int argc, char **argv)
         TOPIC_TEST(limits_apply_only_together_with_retention),
         TOPIC_TEST(a_stream_settles_near_its_live_data_with_little_memory),
         TOPIC_TEST(full_segments_without_outdated_messages_are_not_written_again),
+        TOPIC_TEST(on_a_full_disk_only_mostly_outdated_segments_are_rewritten),
         TOPIC_TEST(the_count_is_corrected_after_a_deletion_within_a_compacted_segment),
         TOPIC_TEST(a_header_can_be_the_key),
         TOPIC_TEST(damage_stops_the_cleaner),

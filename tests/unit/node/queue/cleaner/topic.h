@@ -38,6 +38,7 @@ struct topic {
     size_t logged, log_capacity;
     struct cleaner_pass *pass;
     size_t memory_bytes;
+    bool saves_space;
     uint64_t written_bytes; /* by the cleaner */
 };
 
@@ -239,7 +240,7 @@ static inline enum cleaner_state step_cleaner(struct topic *t)
     if (!t->pass && !queue_machine_compaction_due(b->queues, 0, b->now_ms, &again_ms)) return CLEANER_DONE;
     if (!t->pass)
         t->pass = cleaner_pass_create(
-            &(struct cleaner_pass_params){b->queues, STREAM, t->memory_bytes, b->index, .wake = ignore_wake});
+            &(struct cleaner_pass_params){b->queues, STREAM, t->memory_bytes, b->index, t->saves_space, ignore_wake});
     enum cleaner_state state = cleaner_pass_step(t->pass, &chunk);
     if (state == CLEANER_PROPOSES) t->written_bytes += chunk->size;
     if (state == CLEANER_PROPOSES) commit(t, chunk);
