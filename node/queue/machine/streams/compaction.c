@@ -24,7 +24,8 @@ void compaction_close(struct queue_machine *m, struct queue_stream *stream)
 void compaction_cancel(struct stream_compaction *c)
 {
     if (!c) return;
-    while (c->output.count) segment_list_drop_oldest(&c->output);
+    /* If a snapshot has just been installed, the runs have its sizes, and no longer those that the list has counted. */
+    for (size_t i = 0; i < c->output.count; i++) run_drop(c->output.runs[i].run);
     mem_free(c->output.runs);
     c->output = (struct segment_list){0};
     c->pass.is_running = false;

@@ -3,7 +3,6 @@
 #include <sys/uio.h>
 
 #include "replication/store/store_internal.h"
-#include "replication/store/transfer.h"
 #include "tests/unit/node/queue/cleaner/topic.h"
 
 static int set_up(void **state)
@@ -211,6 +210,24 @@ static void a_transfer_keeps_the_replaced_segments_that_it_sends(void **state)
     assert_int_equal(store->runs.by_number.count, 1);
 }
 
+static void a_snapshot_can_bring_the_rest_of_an_output(void **state)
+{
+    struct topic *t = *state;
+    t->settings.log_run_bytes = 1 << 20;
+    apply_settings(t);
+    update_keys(t, AS_KAFKA, 0, 2000);
+    update_keys(t, AS_KAFKA, 0, 2000);
+    update_keys(t, AS_KAFKA, 2000, 2000);
+    update_keys(t, AS_KAFKA, NO_KEY, 1000);
+    wait_ms(t, SEGMENT_MS);
+    while (view_of(t->leader).pass.step < 2) step_cleaner(t);
+    t->is_follower_down = true;
+    while (view_of(t->leader).pass.step < 3) step_cleaner(t);
+    counts(t->leader, STREAM, 7000, 0);
+    send_snapshot(t);
+    assert_int_equal(clean_after(t, 0), 4001);
+}
+
 static void a_restore_can_append_a_gap(void **state)
 {
     enum { GAP = INT32_MAX };
@@ -270,13 +287,16 @@ static void run_seed(uint64_t seed)
         if (action < 30) publish_some(t, &random, keys);
         else if (action < 45) wait_ms(t, draw(&random, 2 * SEGMENT_MS));
         else if (action < 47) abandon_pass(t);
-        else if (action < 50) checkpoint_follower(t);
+        else if (action < 56 && t->is_follower_down) send_snapshot(t);
+        else if (action < 49) checkpoint_follower(t);
+        else if (action < 50) t->is_follower_down = true;
         else if (action < 53) crash_follower(t, !deletes);
         else if (action < 56) check_topic(t);
         else if (action < 59 && deletes) delete_before(t, first + draw(&random, 1 + ((segments->next - first) / 2)));
         else
             for (unsigned n = 1U << draw(&random, 6); n--;) assert_int_not_equal(step_cleaner(t), CLEANER_FAILED);
     }
+    if (t->is_follower_down) send_snapshot(t);
     t->saves_space = false;
     t->settings.compaction.max_lag_ms = SEGMENT_MS;
     apply_settings(t);
@@ -320,6 +340,7 @@ int main(int argc, char **argv)
         TOPIC_TEST(a_header_can_be_the_key),
         TOPIC_TEST(damage_stops_the_cleaner),
         TOPIC_TEST(a_transfer_keeps_the_replaced_segments_that_it_sends),
+        TOPIC_TEST(a_snapshot_can_bring_the_rest_of_an_output),
         TOPIC_TEST(a_restore_can_append_a_gap),
         cmocka_unit_test(random_histories_keep_every_last_value),
     };

@@ -10,6 +10,7 @@
 #include "node/queue/machine/compaction.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/partition_command.h"
+#include "replication/store/transfer.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 
 enum { STREAM = 3, NO_KEY = -1, KEYS_MAX = 4096, SEGMENT_MS = 1000, TOMBSTONE_MS = 10000, VALUE_BYTES = 100 };
@@ -39,6 +40,7 @@ struct topic {
     struct cleaner_pass *pass;
     size_t memory_bytes;
     bool saves_space;
+    bool is_follower_down; /* It gets no entries. */
     uint64_t written_bytes; /* by the cleaner */
 };
 
@@ -51,6 +53,11 @@ static inline void run_jobs(struct bench *b)
 /* Applies the chunk on both replicas, and takes over its reference. */
 static inline void commit(struct topic *t, struct blob *chunk)
 {
+    if (t->is_follower_down) {
+        bench_apply(t->leader, chunk);
+        run_jobs(t->leader);
+        return;
+    }
     t->log = mem_grow(t->log, &t->log_capacity, t->logged + 1, sizeof *t->log);
     t->log[t->logged++] = (struct logged){blob_ref(chunk), t->leader->now_ms};
     t->follower->now_ms = t->leader->now_ms;
@@ -354,6 +361,44 @@ static inline void crash_follower(struct topic *t, bool is_whole)
         bench_apply(b, blob_ref(t->log[i].chunk));
     }
     run_jobs(b);
+}
+
+static inline void expect_success(void *arg, const struct err *err)
+{
+    (void)arg;
+    if (err) fail_msg("%s", err->text);
+}
+
+static inline void pass_range(void *sink, struct transfer_range range, struct blob *bytes, const struct err *err)
+{
+    expect_success(NULL, err);
+    transfer_sink_write(sink, range, slice_of(bytes->data, bytes->size), expect_success, NULL);
+    blob_unref(bytes);
+}
+
+/* The follower returns, and gets a snapshot instead of the entries that it has missed. */
+static inline void send_snapshot(struct topic *t)
+{
+    struct bench *b = t->follower;
+    struct transfer_sink *sink;
+    checkpoint(t->leader);
+    struct transfer_source *source = transfer_source_open(t->leader->store);
+    assert_int_equal(transfer_sink_open(&sink, b->store, transfer_source_manifest(source), NULL), 0);
+    for (struct transfer_range range; transfer_sink_next(sink, &range);) {
+        transfer_source_read(source, range, pass_range, sink);
+        run_jobs(t->leader);
+        run_jobs(b);
+    }
+    transfer_sink_finish(sink, expect_success, NULL);
+    run_jobs(b);
+    transfer_sink_close(sink);
+    store_install(b->store);
+    bench_restore(b);
+    transfer_source_close(source);
+    run_jobs(b);
+    b->index = t->leader->index;
+    t->is_follower_down = false;
+    forget_log(t);
 }
 
 #endif
