@@ -174,7 +174,7 @@ static const char *unfinished(struct run *r, const struct sim_site **site)
 static bool disk_is_behind(struct run *r)
 {
     FOR_OPEN_SITES(s, r)
-    if (health_disk_is_behind(&s->cluster)) return true;
+    if (health_disk_is_behind(&s->cluster) || health_is_cleaning(&s->cluster)) return true;
     return false;
 }
 

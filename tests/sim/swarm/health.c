@@ -176,6 +176,16 @@ bool health_disk_is_behind(const struct swarm *s)
     return has_jobs(s, SIM_CHECKPOINT_EXECUTOR, LONG_DISK_QUEUE);
 }
 
+bool health_is_cleaning(const struct swarm *s)
+{
+    for (uint8_t node = 1; node <= s->w->node_count; node++) {
+        const struct sim_node *n = s->w->nodes[node];
+        for (unsigned shard = 0; node_alive(n) && shard < n->shard_count; shard++)
+            if (engine_broker(n->shards[shard].engine)->cleaning_group) return true;
+    }
+    return false;
+}
+
 static struct queue_machine *leading_machine(const struct swarm *s, uint32_t group)
 {
     struct group_status status;

@@ -112,7 +112,7 @@ static void finish_phase(struct swarm *s, enum swarm_phase phase)
             deliveries = s->history.delivery_count, progress_ms = ms, quiet = 0;
         uint64_t waiting_before = waiting;
         waiting = health_waiting_chunks(s);
-        if (health_disk_is_behind(s) || waiting < waiting_before) progress_ms = ms;
+        if (health_disk_is_behind(s) || health_is_cleaning(s) || waiting < waiting_before) progress_ms = ms;
         if (ms > progress_ms + STALL_MS && health_postponed(s) && faults_clock_was_wrong(s->faults) &&
             faults_outlast_clock_error(s->faults))
             progress_ms = ms;

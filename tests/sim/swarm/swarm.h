@@ -197,6 +197,8 @@ bool health_replica_lags(const struct swarm *s);
 bool health_read_has_failed(const struct swarm *s);    /* so recently that its retry may still be to come */
 uint64_t health_waiting_chunks(const struct swarm *s); /* that leaders have received and not yet proposed */
 bool health_disk_is_behind(const struct swarm *s);
+/* Tells whether a stream is being compacted. With little memory and a slow disk, one pass can take minutes. */
+bool health_is_cleaning(const struct swarm *s);
 bool health_is_forwarding(const struct swarm *s, uint32_t group);
 /* Messages that are still queued, delayed, open or being forwarded, outside streams, and prepared transactions. */
 uint64_t health_backlog(const struct swarm *s);
