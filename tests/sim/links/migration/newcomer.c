@@ -110,9 +110,12 @@ static void on_delivery(struct newcomer *x, struct slice body)
     struct course *c = x->course;
     const struct tracked *tracked = application_read_body(&c->run.model, body);
     struct sending *m = tracked ? c->journal.sendings[tracked->id - 1] : NULL;
+    /* After a slow listing, the link pauses for so long that the history still has the early message. */
+    bool is_calm = journal_is_calm(&c->journal, c->stage_ms);
     if (!m) run_fail(&c->run, "a new subscriber gets a message that nobody has published");
-    else if (m == x->early) run_fail(&c->run, "a new subscriber gets a message from long before its binding");
-    else if (!m->awaits_tenant && !c->plan.restarts_for_newcomer && journal_is_calm(&c->journal, c->stage_ms))
+    else if (m == x->early && is_calm)
+        run_fail(&c->run, "a new subscriber gets a message from long before its binding");
+    else if (!m->awaits_tenant && !c->plan.restarts_for_newcomer && is_calm)
         run_fail(&c->run, "a new subscriber gets message %u twice", tracked->id);
     else m->awaits_tenant = false;
 }
