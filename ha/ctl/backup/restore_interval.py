@@ -28,7 +28,8 @@ DETAILS = [("--from <time>", "with --queue and an archive: restore every message
            ("--until <time>", "and before this time, or 'latest'. It includes consumed messages. --dry-run counts them"),
            ("--skip-first <count>", "leave out so many of these messages, to continue an interrupted restore")]
 # The source never held all the messages at once, so its limits would refuse or drop them in a copy.
-LIMITS = ("x-max-length", "x-max-length-bytes", "x-max-age", "x-message-ttl", "x-expires")
+LIMITS = ("x-max-length", "x-max-length-bytes", "x-max-age", "x-message-ttl", "x-expires", "x-compaction-key")
+TOPIC_CONFIG, TOPIC_LIMITS = "x-kafka-config", ("retention.ms", "retention.bytes", "cleanup.policy")
 
 
 def check_arguments(call: Call) -> None:
@@ -127,6 +128,10 @@ class IntervalRestore:
         if self.queue.target.queue == self.queue.source:    # Its clients will declare it with the same arguments.
             return line
         arguments = {key: value for key, value in line["arguments"].items() if key not in LIMITS}
+        with contextlib.suppress(KeyError, TypeError, ValueError, AttributeError):  # Any protocol can declare any value.
+            config = json.loads(arguments[TOPIC_CONFIG])
+            if config.keys() & TOPIC_LIMITS:
+                arguments[TOPIC_CONFIG] = json.dumps({key: value for key, value in config.items() if key not in TOPIC_LIMITS})
         self.has_lifted_limits = arguments != line["arguments"]
         return {**line, "durable": True, "auto_delete": False, "arguments": arguments}
 

@@ -33,7 +33,8 @@ class QueueRestore:
         self.gaps: backup_gaps.Json = {}
         self.end: Line = {}
         self.unbound_topic: str | None = None
-        self.offsets: list[range] = []      # that the messages of a stream had
+        self.offsets = import_clients.OffsetRanges()    # that the messages of a stream had
+        self.has_kept_offsets = False
 
     def check_target(self) -> bool:
         """Returns whether the target exists. Raises a Failure if it must not be filled."""
@@ -99,8 +100,7 @@ class QueueRestore:
                 self.end = line
             elif line["type"] == "message":
                 if (offset := line.get("offset")) is not None:
-                    start = self.offsets.pop().start if self.offsets and self.offsets[-1].stop == offset else offset
-                    self.offsets.append(range(start, offset + line.get("messages", 1)))
+                    self.offsets.add(offset, line.get("messages", 1))
                 line["queue"] = self.target.queue
                 line.pop("queue_base64", None)
                 yield line, len(text)
@@ -138,12 +138,17 @@ class QueueRestore:
         if self.stored != self.end["messages"] + later.count or backup_gaps.of(self.end) != self.gaps:
             raise self._failure("the backup has changed meanwhile", DATA)
         self.total = self.stored    # The length of a stream includes offsets that were discarded.
+        if self.target in work.clients.placed:
+            stream = message_import.find_queue(self.call.api, self.target) or {}
+            self.has_kept_offsets = stream.get("next_offset") == self.offsets.stops[-1]
 
     def restore_groups(self) -> list[str]:
         """Sets the offsets of Kafka's consumer groups, unless the target is a copy under another name. Returns lines for the report."""
         clients = import_clients.Clients(self.call.api, {}, self.end)
         if self.target not in clients.bounds:
             return []
+        if self.has_kept_offsets:
+            clients.placed.add(self.target)
         clients.note_stored_ranges(self.target, self.offsets)
         try:
             clients.import_offsets()
@@ -156,9 +161,9 @@ class QueueRestore:
         return list(map(escape.line, clients.notes))
 
     def check_retention(self) -> None:
-        """A stream never refuses a message. It drops its oldest ones instead."""
+        """A stream never refuses a message. It drops its oldest ones instead. A compacted one is meant to get shorter."""
         queue = message_import.find_queue(self.call.api, self.target) or {}
-        if queue.get("type") == "stream" and queue.get("messages", self.total) < self.total:
+        if queue.get("type") == "stream" and not queue.get("compacted") and queue.get("messages", self.total) < self.total:
             raise Failure(f"all {self.total} messages were confirmed, but the retention of stream '{self.name}' keeps only the last "
                           f"{queue['messages']}. To get all, declare a stream with higher limits, and restore into it with --to", DATA)
 
@@ -178,8 +183,8 @@ def restore(call: Call, folder: pathlib.Path, later: LaterMessages) -> Report:
         lines.append("The queue was declared with its stored arguments. It has no bindings.")
     if work.unbound_topic:
         lines.append(escape.line(f"Kafka clients can read it when you have created the topic '{work.unbound_topic}' again."))
-    if work.offsets and work.offsets[0].start:
-        lines.append(f"The messages have new offsets. In the backup, the first had offset {work.offsets[0].start}.")
+    if work.offsets.starts and (work.offsets.starts[0] or len(work.offsets.starts) > 1) and not work.has_kept_offsets:
+        lines.append(f"The messages have new offsets. In the backup, the first had offset {work.offsets.starts[0]}.")
     lines += notes
     data = {"vhost": call.vhost, "queue": work.target.queue, "messages": work.total, "declared": work.is_declared,
             "taken_at_ms": summary["taken_at_ms"], **work.gaps}

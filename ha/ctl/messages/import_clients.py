@@ -1,10 +1,10 @@
 """Imports what the last line of an export says about clients: MQTT sessions, and the offsets of stream readers and Kafka groups."""
 
+import array
 import bisect
 import collections
 import contextlib
 import itertools
-import sys
 import typing
 
 from ..cli.outcome import Refused
@@ -30,6 +30,20 @@ def is_valid(end: Line) -> bool:
             and all(isinstance(offset, int) for entry in streams for offset in (entry.get("from_offset", 0), *entry["offsets"].values())))
 
 
+class OffsetRanges:
+    """Rising offsets. Compaction can leave millions of ranges, so they are kept in arrays."""
+
+    def __init__(self) -> None:
+        self.starts, self.stops = array.array("Q"), array.array("Q")
+
+    def add(self, offset: int, count: int) -> None:
+        if self.stops and self.stops[-1] == offset:
+            self.stops[-1] += count
+        else:
+            self.starts.append(offset)
+            self.stops.append(offset + count)
+
+
 class Clients:
     """Both imports can be repeated. `failures` names what the cluster has refused, and `notes` what was left as it is."""
 
@@ -47,6 +61,7 @@ class Clients:
         # For each stream: how many imported messages lie up to its first stored offset, between two, and after the last.
         self.counts = {stream: [0] * (len(bounds) + 1) for stream, bounds in self.bounds.items()}
         self.last_offsets: dict[Destination, float] = collections.defaultdict(int)
+        self.placed: set[Destination] = set()   # the streams for which keeps_offsets() held before the import
 
     def import_sessions(self) -> dict[Destination, str]:
         """Returns the queues that must not be filled, with the reasons. Without their sessions, they would expire."""
@@ -79,11 +94,15 @@ class Clients:
                 self.last_offsets[stream] = max(self.last_offsets[stream], line.get("offset", float("inf")) + count - 1)
                 self.counts[stream][bisect.bisect_left(self.bounds[stream], self.last_offsets[stream])] += count
 
-    def note_stored_ranges(self, stream: Destination, ranges: list[range]) -> None:
+    def note_stored_ranges(self, stream: Destination, ranges: OffsetRanges) -> None:
         """Takes the former offsets of all messages that a stream has received, in place of note_stored()."""
-        edges = [0, *(bound + 1 for bound in self.bounds[stream]), sys.maxsize]
-        self.counts[stream] = [sum(len(range(max(one.start, low), min(one.stop, high))) for one in ranges)
-                               for low, high in zip(edges, edges[1:])]
+        for start, stop in zip(ranges.starts, ranges.stops):
+            self.last_offsets[stream] = stop - 1
+            while start < stop:
+                at = bisect.bisect_left(self.bounds[stream], start)
+                end = min(stop, self.bounds[stream][at] + 1) if at < len(self.bounds[stream]) else stop
+                self.counts[stream][at] += end - start
+                start = end
 
     def import_offsets(self) -> None:
         """Call this after the messages."""
@@ -128,6 +147,9 @@ class Clients:
         queue = find_queue(self.api, stream)
         if not queue or queue["type"] != "stream":
             return {}
+        end = queue.get("next_offset", 0)
+        if stream in self.placed and end == self.last_offsets[stream] + 1:
+            return {offset: min(offset, end - 1) for offset in self.bounds[stream]}
         read = list(itertools.accumulate(self.counts[stream]))
         first_new = dict(queue.get("offset_gaps", [])).get(shared, shared)
         has_only_imports = queue.get("next_offset") == first_new + read[-1]

@@ -69,6 +69,8 @@ class Import:
                 # An exchange can route to a queue that comes later in the file. That queue can expire again before its turn.
                 for queue in [destination] if self.begun else list(self.destinations or [destination]):
                     self._prepare(queue)
+                if "offset" in batch[0] and message_import.keeps_offsets(message_import.find_queue(self.call.api, destination)):
+                    self.clients.placed.add(destination)
                 self.begun.add(destination)
             if not self.interruption and destination not in self.blocked:
                 is_sent = True

@@ -11,7 +11,7 @@ FORMAT = 1
 BATCH_MESSAGES = 4096       # the most that a node takes in one request
 BATCH_BYTES = 2 << 20       # A larger message has a request of its own.
 KAFKA_TOPIC = "x-kafka-topic"   # the argument of the streams TOPIC-0, TOPIC-1 and so on
-UNUSED_KEYS = frozenset(("type", "vhost", "state", "redelivered", "offset", "timestamp_ms", "body_base64", "body_size"))
+UNUSED_KEYS = frozenset(("type", "vhost", "state", "redelivered", "timestamp_ms", "body_base64", "body_size"))
 
 Line = dict[str, typing.Any]
 
@@ -76,6 +76,11 @@ def default_queue_type(api: Api, vhost: Line) -> str:
     """Returns the type that a queue without x-queue-type gets in a vhost, which is given as the API shows it."""
     default = vhost.get("default_queue_type", "undefined")
     return str(api.get("/api/overview").get("default_queue_type", "classic") if default == "undefined" else default)
+
+
+def keeps_offsets(queue: Line | None) -> bool:
+    """Returns whether a queue, as the API shows it, is a compacted stream that has used no offset yet."""
+    return bool(queue and queue.get("compacted") and queue.get("next_offset") == 0)
 
 
 def declare(api: Api, destination: Destination, queue: Line) -> None:

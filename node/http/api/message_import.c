@@ -213,6 +213,8 @@ static void read_message(struct decoder *d, struct imported_message *m)
     if (m->batch.entries.data) read_entry(d, m);
     if (m->batch.entries.data) read_copy_keys(d, &m->batch);
     else read_kafka_record(d, m);
+    if (slice_is(kind, "stream") && json_object_get(d->line, "offset") && !m->content.envelope.size)
+        m->offset = read_number(d, "offset");
     if (slice_is(kind, "delayed")) m->delay_ms = read_delay_ms(d);
     if (slice_is(kind, "half") && !(m->half_user = read_name(d, "user")).data) fail(d, "user");
     if (m->half_user.data) m->half_realm = read_half_realm(d);

@@ -4,8 +4,10 @@
 #include "node/formats/amqp/link_extension.h"
 #include "node/http/state/operations.h"
 #include "node/queue/port/connections.h"
+#include "node/queue/port/log_entry.h"
 #include "node/queue/port/quota.h"
 #include "router/members.h"
+#include "router/policy.h"
 
 static const char queue_refused[] =
     "the queue refused the message: it is at its length limit, is paused, or has been deleted";
@@ -54,6 +56,36 @@ static enum rule_result check_properties(const struct principal *p, struct slice
     return operation_check_frame(p, "properties", properties, refusal);
 }
 
+/* Other streams number imported messages anew, because their readers and tools expect no gaps. */
+static bool keeps_offset(const struct principal *p, const struct imported_message *m)
+{
+    if (!m->offset || !m->queue.data || m->batch.flags & APPEND_PRODUCER) return false;
+    const struct queue_record *queue = access_find_queue(p, m->queue);
+    return queue && policy_compacts(access_topology(p), queue->id);
+}
+
+/* Only a batch can have an offset, so a message without its stored form gets one. */
+static enum rule_result publish_at_offset(struct api_client *c, struct imported_message m, struct refusal *refusal)
+{
+    struct buf entry = {0}, originals = {0};
+    if (!m.batch.entries.size) {
+        struct log_values values = {0};
+        log_entry_put(&entry, &originals, 0, &m.content);
+        log_values_add(&values, log_entry_value(m.content.properties));
+        m.batch = (struct command_append){.flags = values.flags,
+                                          .filter = {values.filter[0], values.filter[1]},
+                                          .entries = buf_slice(&entry),
+                                          .originals = buf_slice(&originals)};
+        m.batch_messages = 1;
+    }
+    m.batch.flags |= APPEND_PLACED;
+    m.batch.offset = m.offset;
+    enum rule_result result = publish_import(&c->publisher, &m, shard_now_ms(c->shard), refusal);
+    buf_close(&entry);
+    buf_close(&originals);
+    return result;
+}
+
 static enum rule_result send_message(struct api_client *c, struct importing *i, struct import_item *item)
 {
     const struct imported_message *m = &item->message;
@@ -64,7 +96,8 @@ static enum rule_result send_message(struct api_client *c, struct importing *i, 
     }
     choose_order(c, i, !m->half_user.data);
     enum rule_result result = check_properties(&c->principal, m->content.properties, &refusal);
-    if (result == RULE_DONE) result = publish_import(&c->publisher, m, shard_now_ms(c->shard), &refusal);
+    if (result == RULE_DONE && keeps_offset(&c->principal, m)) result = publish_at_offset(c, *m, &refusal);
+    else if (result == RULE_DONE) result = publish_import(&c->publisher, m, shard_now_ms(c->shard), &refusal);
     if (result == RULE_DONE) i->sent[i->sent_count++] = item;
     if (result != RULE_REFUSED) return result;
     item->failure = mem_strdup(refusal_reason(&refusal));

@@ -24,6 +24,7 @@ struct imported_message {
     /* The stored form of a stream's message, which a stream gets instead of `content`. `entries` may be empty. */
     struct command_append batch;
     uint32_t batch_messages;
+    uint64_t offset; /* The one that it had in a stream, or 0. A compacted stream keeps it if it can. */
     /* The MQTT settings of the importing node, which decide the permissions that an MQTT topic needs. */
     struct slice mqtt_exchange;
     unsigned mqtt_key_style;

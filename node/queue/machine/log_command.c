@@ -6,6 +6,7 @@ void command_append_encode(struct chunk_writer *w, const struct command_append *
     if (c->flags & APPEND_VALUED) size += sizeof c->filter;
     if (c->flags & APPEND_STAMPED) size += sizeof c->stamp_ms;
     if (c->flags & APPEND_KAFKA) size += sizeof c->record_ms;
+    if (c->flags & APPEND_PLACED) size += sizeof c->offset;
     if (c->flags & APPEND_PRODUCER) size += 1 + c->producer.size + buf_varint_size(c->ids.size) + c->ids.size;
     chunk_writer_begin_command(w, 0, COMMAND_APPEND, size);
     buf_put_le64(&w->bytes, c->queue);
@@ -13,6 +14,7 @@ void command_append_encode(struct chunk_writer *w, const struct command_append *
     if (c->flags & APPEND_VALUED) buf_put(&w->bytes, c->filter, sizeof c->filter);
     if (c->flags & APPEND_STAMPED) buf_put_le64(&w->bytes, c->stamp_ms);
     if (c->flags & APPEND_KAFKA) buf_put_le64(&w->bytes, c->record_ms);
+    if (c->flags & APPEND_PLACED) buf_put_le64(&w->bytes, c->offset);
     if (c->flags & APPEND_PRODUCER) {
         buf_put_short(&w->bytes, c->producer);
         buf_put_counted(&w->bytes, c->ids);
@@ -35,6 +37,7 @@ bool command_append_decode(struct slice payload, struct command_append *c)
     }
     if (c->flags & APPEND_STAMPED) c->stamp_ms = reader_le64(&r);
     if (c->flags & APPEND_KAFKA) c->record_ms = reader_le64(&r);
+    if (c->flags & APPEND_PLACED) c->offset = reader_le64(&r);
     if (c->flags & APPEND_PRODUCER) {
         c->producer = reader_bytes(&r, reader_u8(&r));
         c->ids = reader_counted(&r);
@@ -44,6 +47,7 @@ bool command_append_decode(struct slice payload, struct command_append *c)
     c->entries = reader_bytes(&r, reader_left(&r) - (size_t)originals);
     c->originals = reader_bytes(&r, (size_t)originals);
     if (!c->entries.size && !c->ids.size) return false;
+    if (c->flags & APPEND_PLACED && c->flags & APPEND_PRODUCER) return false; /* A gap must end with a message. */
     return c->ids.size % 8 == 0 && !(originals && c->flags & APPEND_PRODUCER);
 }
 

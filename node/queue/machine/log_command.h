@@ -11,7 +11,9 @@ enum {
     APPEND_STAMPED = 8,  /* From level 13 on: the entries were copied from another stream, and keep their timestamp. */
     APPEND_KAFKA = 16,   /* From level 13 on: `entries` is one validated Kafka record batch. Its producer is ignored. */
     APPEND_SPARSE = 32,  /* From level 14 on, with KAFKA: The batch may have offsets without a record, even only such. */
-    APPEND_FLAGS = 63
+    /* From level 14 on, without PRODUCER: A compacted stream leaves a gap up to `offset`, unless it is beyond that. */
+    APPEND_PLACED = 64,
+    APPEND_FLAGS = 127
 };
 
 /* A batch for one log: entries as readers get them (replication/store/run.h). */
@@ -25,6 +27,7 @@ struct command_append {
     struct slice ids;      /* le64 for each entry */
     struct slice entries;
     struct slice originals; /* only behind entries that are not packed, and without a producer */
+    uint64_t offset;        /* with PLACED */
 };
 void command_append_encode(struct chunk_writer *w, const struct command_append *c);
 bool command_append_decode(struct slice payload, struct command_append *c);

@@ -106,7 +106,7 @@ static struct log_run *run_for(struct queue_machine *m, struct queue *q, uint64_
     struct queue_stream *l = stream_of(q);
     struct log_run *r = l->segments.count ? &l->segments.runs[l->segments.count - 1] : NULL;
     uint64_t at_ms = later(timer_start_ms(m, UINT64_MAX), r ? r->last_ms : 0);
-    if (!r || l->must_jump || is_full(m, q, r, size, at_ms)) {
+    if (!r || l->must_jump || run_next(r->run) != l->segments.next || is_full(m, q, r, size, at_ms)) {
         if (l->must_jump) stream_jump(m, l);
         l->segments.runs =
             mem_grow(l->segments.runs, &l->segments.capacity, l->segments.count + 1, sizeof *l->segments.runs);
@@ -318,7 +318,8 @@ uint64_t log_put_kafka(struct queue_machine *m, struct queue *q, const struct co
     }
     queue_count_enqueued(q, header.records);
     ledger_accept(m, q, header.records);
-    if (m->arrival_watcher) report_kafka_arrival(m, q, slice_of(head, sizeof head), c->entries, &line);
+    if (m->arrival_watcher && header.records)
+        report_kafka_arrival(m, q, slice_of(head, sizeof head), c->entries, &line);
     return uses_append_time ? record_ms : 0;
 }
 
@@ -394,7 +395,8 @@ void log_append(struct queue_machine *m, struct machine_port *port, const struct
         machine_port_refuse(port, command, effects);
         return;
     }
-    if (c.flags & APPEND_SPARSE) machine_upgrade(m, MACHINE_VERSION_1_1);
+    if (c.flags & (APPEND_SPARSE | APPEND_PLACED)) machine_upgrade(m, MACHINE_VERSION_1_1);
+    if (c.flags & APPEND_PLACED) stream_skip_to(m, q, &c);
     if (c.flags & APPEND_KAFKA) log_put_kafka(m, q, &c, chunk, false);
     else put_entries(m, q, &c, chunk);
     queue_stream_apply_retention(m, q);

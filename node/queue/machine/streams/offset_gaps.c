@@ -1,5 +1,6 @@
 /* Lets a stream's offsets jump after a fork (offset_gaps.h). The jump waits for the next message, so the end of a stream
  * always follows a message, and a reader that has read everything is at that end. */
+#include "node/formats/kafka/batch.h"
 #include "node/queue/machine/streams/private.h"
 
 /* These are replicated behaviour. Offsets stay below 2^53, so that they are exact in JSON and JavaScript. */
@@ -93,6 +94,39 @@ void stream_jump(const struct queue_machine *m, struct queue_stream *stream)
     add_gap(gaps, gap);
     segments->next = gap.end;
     stream->must_jump = false;
+}
+
+/* --- Imports --- */
+
+static void append_empty_batch(struct queue_machine *m, struct queue *q, const struct command_append *c, uint32_t span)
+{
+    struct kafka_batch_builder builder;
+    struct buf batch = {0};
+    kafka_batch_begin(&builder, &batch, 0);
+    builder.batch.span = span;
+    kafka_batch_end(&builder);
+    struct blob *bytes = blob_copy(batch.data, batch.size);
+    struct command_append empty = {.flags = APPEND_KAFKA | APPEND_SPARSE | (c->flags & APPEND_STAMPED),
+                                   .stamp_ms = c->stamp_ms,
+                                   .entries = slice_of(bytes->data, bytes->size)};
+    log_put_kafka(m, q, &empty, (struct part){bytes, 0, bytes->size}, false);
+    blob_unref(bytes);
+    buf_close(&batch);
+}
+
+/* After a fork, lost messages may have had the offset. A gap that no batch can span is one from a fork of the source. */
+void stream_skip_to(struct queue_machine *m, struct queue *q, const struct command_append *c)
+{
+    struct segment_list *segments = &stream_of(q)->segments;
+    if (!queue_current_settings(q)->compaction.mode || stream_of(q)->must_jump) return;
+    if (c->offset <= segments->next || c->offset >= CLOCK_OFFSET_MAX) return;
+    if (c->offset - segments->next <= INT32_MAX) {
+        append_empty_batch(m, q, c, (uint32_t)(c->offset - segments->next));
+    } else {
+        add_gap(&segments->gaps, (struct offset_gap){segments->next, c->offset});
+        segments->next = c->offset;
+    }
+    CHECK(segments->next == c->offset);
 }
 
 /* --- Queries --- */

@@ -440,6 +440,34 @@ static void a_late_batch_is_refused_unless_it_is_stored(void **state)
     assert_int_equal(send_as(b, 7, 0, 1, 1), 1);
 }
 
+static void place(struct bench *b, uint64_t offset)
+{
+    struct command_append c = {STREAM, APPEND_PLACED, .entries = slice_of("\0\0\0\1x", 5), .offset = offset};
+    command_append_encode(begin(b, 1), &c);
+    end(b, 1);
+    flush(b);
+}
+
+static void only_a_compacted_stream_keeps_imported_offsets(void **state)
+{
+    struct bench *b = *state;
+    const uint64_t far = UINT64_C(1) << 50;
+    reach_version_1_1(b);
+    place(b, 7);
+    assert_int_equal(send_as(b, PLAIN, 0, 0, 1), 1);
+    struct queue_settings settings = *queue_machine_settings(b->queues, STREAM);
+    settings.compaction.mode = COMPACTION_ONLY;
+    configure_at(b, 2, STREAM, settings);
+    place(b, 7);
+    place(b, 3);
+    assert_int_equal(send_as(b, PLAIN, 0, 0, 1), 9);
+    place(b, far);
+    place(b, UINT64_MAX);
+    restart(b);
+    assert_int_equal(send_as(b, PLAIN, 0, 0, 1), far + 2);
+    assert_int_equal(stat_of(b, STREAM).log_messages, 8);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -447,6 +475,7 @@ int main(void)
         TEST(gaps_and_old_epochs_are_refused),
         TEST(a_paused_stream_confirms_only_duplicates),
         TEST(sequences_wrap),
+        TEST(only_a_compacted_stream_keeps_imported_offsets),
         TEST(a_retry_gets_its_first_append_time),
         TEST(a_late_batch_is_refused_unless_it_is_stored),
         TEST(a_new_leader_repeats_the_missed_results),
