@@ -58,9 +58,9 @@ def read_with_pika(node: Any, count: int, offset: int = 0, arguments: dict[str, 
         return [next(deliveries)[1:] for _ in range(count)]
 
 
-def amqp10_connection(node: Any) -> contextlib.closing[Any]:
+def amqp10_connection(node: Any, **options: Any) -> contextlib.closing[Any]:
     url = f"amqp://guest:guest@{node.host}:{node.amqp_port}"
-    return contextlib.closing(proton.utils.BlockingConnection(url, timeout=kit.PATIENCE, allow_insecure_mechs=True))
+    return contextlib.closing(proton.utils.BlockingConnection(url, timeout=kit.PATIENCE, allow_insecure_mechs=True, **options))
 
 
 def read_stream(node: Any, count: int, offset: int) -> list[tuple[int, bytes]]:
