@@ -72,6 +72,14 @@ uint64_t range_sub_batch_bytes(struct part range)
     return bytes;
 }
 
+uint64_t range_offsets(struct part range)
+{
+    struct run_piece piece;
+    if (!range.blob || !run_piece_open(range, &piece)) return 0;
+    struct run_line last = run_piece_line(&piece, piece.lines - 1);
+    return last.first + last.messages - run_piece_line(&piece, 0).first;
+}
+
 struct blob *range_limit(struct part range, uint64_t *end)
 {
     struct run_piece piece;

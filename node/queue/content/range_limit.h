@@ -15,6 +15,9 @@ uint64_t range_memory(struct part range);
  * no further than a Kafka request reads. */
 uint64_t range_sub_batch_bytes(struct part range);
 
+/* Returns the number of offsets that the range's batches span, which is 0 if it has none. */
+uint64_t range_offsets(struct part range);
+
 /* Returns NULL if the range is within the limit. Otherwise it returns a new range with the first batches, which the
  * caller unrefs, and sets `*end` to the offset after them. */
 struct blob *range_limit(struct part range, uint64_t *end);

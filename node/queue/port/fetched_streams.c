@@ -11,6 +11,7 @@ enum {
 
 struct fetched_stream {
     uint64_t next_offset, fetched_ms;
+    uint64_t end; /* The highest that was noted, or 0. */
 };
 
 void fetched_streams_note(struct fetched_streams *f, struct broker_connection *connection,
@@ -23,11 +24,20 @@ void fetched_streams_note(struct fetched_streams *f, struct broker_connection *c
     for (const struct stream_query_item *item = query->items; item < query->items + query->count; item++) {
         struct fetched_stream *stream = map_u64_get(&f->by_id, item->stream);
         if (!stream) {
-            map_u64_set(&f->by_id, item->stream, stream = mem_alloc(sizeof *stream));
+            map_u64_set(&f->by_id, item->stream, stream = mem_zalloc(sizeof *stream));
             ports->fetchers_version++;
         }
-        *stream = (struct fetched_stream){item->offset, f->fetched_ms};
+        *stream = (struct fetched_stream){item->offset, f->fetched_ms, stream->end};
     }
+}
+
+uint64_t fetched_streams_note_end(struct fetched_streams *f, uint64_t stream, uint64_t end)
+{
+    struct fetched_stream *fetched = map_u64_get(&f->by_id, stream);
+    if (!fetched || end <= fetched->end) return 0;
+    uint64_t grown = fetched->end ? end - fetched->end : 0;
+    fetched->end = end;
+    return grown;
 }
 
 /* Forgets the streams that were last fetched before `ms`. */

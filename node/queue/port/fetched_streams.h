@@ -27,6 +27,8 @@ struct fetched_streams {
 /* Notes the streams and offsets with which a fetch begins. Borrows the query. */
 void fetched_streams_note(struct fetched_streams *f, struct broker_connection *connection,
                           const struct stream_query *query);
+/* Notes the end offset of such a stream. Returns by how much it has grown since the last call, or 0 at first. */
+uint64_t fetched_streams_note_end(struct fetched_streams *f, uint64_t stream, uint64_t end);
 void fetched_streams_close(struct fetched_streams *f);
 
 /* Calls `visit` for each stream of `f`. */

@@ -28,7 +28,7 @@ static void reply(struct client_reader *r, const struct mail *m)
 {
     r->claim.has_large_bodies = m->part.size > OUTPUT_COPIED_MAX;
     if (m->page.needed_bytes) read_claim_reserve(&r->claim, r->channel->connection, m->page.needed_bytes);
-    struct part page = !m->page.needed_bytes && reader_admit(r, m->part.size) ? m->part : (struct part){0};
+    struct part page = !m->page.needed_bytes && reader_admit(r, m->part.size, 0) ? m->part : (struct part){0};
     session_piece(r->channel->connection->session, r->channel->number, (uint32_t)r->id, page, 0);
 }
 

@@ -37,20 +37,31 @@ static struct mail *request(struct client_reader *base)
     return m;
 }
 
+/* Every Fetch begins with a query for the ends of its streams, whose results have the order of its items. */
+static void note_ends(struct query_reader *r, const struct stream_result *results, size_t count)
+{
+    uint64_t grown = 0;
+    for (size_t i = 0; i < count && i < r->query.count; i++)
+        grown += fetched_streams_note_end(&r->fetched, r->query.items[i].stream, results[i].next);
+    reader_note_growth(&r->base, grown);
+}
+
 static void reply(struct client_reader *base, const struct mail *m)
 {
     struct query_reader *r = (struct query_reader *)base;
     struct stream_result *results = mem_alloc((m->effects.count + 1) * sizeof *results);
-    uint64_t plain = 0, bytes = 0;
+    uint64_t plain = 0, bytes = 0, offsets = 0;
     for (size_t i = 0; i < m->effects.count; i++) {
         results[i] = stream_mail_result(m, i);
         bytes += results[i].range.size;
+        offsets += range_offsets(results[i].range);
         if (r->query.kind == STREAM_QUERY_READ && plain < PLAIN_BYTES_MAX)
             plain += range_sub_batch_bytes(results[i].range);
     }
     bytes += plain;
     base->claim.has_large_bodies = bytes > OUTPUT_COPIED_MAX;
-    if (m->effects.count && reader_admit(base, bytes)) {
+    if (m->effects.count && reader_admit(base, bytes, offsets)) {
+        if (r->query.is_consumer) note_ends(r, results, m->effects.count);
         set_reading(r, false);
         buf_close(&r->items);
         r->query.done(r->query.arg, base->group, results, m->effects.count);

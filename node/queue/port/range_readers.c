@@ -13,6 +13,7 @@ struct range_reader {
     struct client_reader base; /* Its `followed_queue` is set once it has its position. */
     struct backend_reader what;
     uint64_t offset, not_before_ms;
+    uint64_t stream_end; /* The highest that a reply has named, or 0. */
     unsigned wanted; /* ranges */
 };
 
@@ -74,6 +75,13 @@ static bool has_large_bodies(const struct range_reader *r, struct part range)
     return r->what.wants_newest;
 }
 
+/* A replica that is behind can name an earlier end. */
+static void note_stream_end(struct range_reader *r, uint64_t end)
+{
+    reader_note_growth(&r->base, r->stream_end && end > r->stream_end ? end - r->stream_end : 0);
+    if (end > r->stream_end) r->stream_end = end;
+}
+
 static void take_range(struct range_reader *r, const struct mail *m)
 {
     const struct backend_channel *c = r->base.channel;
@@ -82,7 +90,8 @@ static void take_range(struct range_reader *r, const struct mail *m)
     struct part range = shorter ? (struct part){shorter, 0, shorter->size} : m->part;
     uint64_t bytes = range_memory(range);
     r->base.claim.has_large_bodies = has_large_bodies(r, range);
-    if (reader_admit(&r->base, bytes)) {
+    note_stream_end(r, m->piece.stream_end);
+    if (reader_admit(&r->base, bytes, range_offsets(range))) {
         if (bytes) read_claim_keep(&r->base.claim, c->connection, range.blob, bytes - range.size);
         r->offset = next;
         r->not_before_ms = 0;

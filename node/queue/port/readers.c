@@ -9,10 +9,11 @@ enum {
     PAGES_AT_ONCE = 32, /* A crowd of new subscribers neither fills a peer connection nor makes a turn long. */
     PAGE_SLOW_MS = 250, /* A slow request stops counting, so a group that does not reply holds up no other. */
     PAGE_RETRY_MAX_MS = 8000,
-    THROTTLED_BYTES_MIN = 32 << 10,                          /* of a reply */
-    THROTTLED_BYTES_PER_MS = 4 * FOREGROUND_FULL_BYTES_A_MS, /* A reader still catches up with the publishers. */
-    THROTTLE_BURST_MS = 8,                                   /* A reader that keeps up need not wait after a large batch. */
+    THROTTLED_BYTES_MIN = 32 << 10, /* of a reply */
+    THROTTLED_BYTES_PER_MS = 128 << 10,
+    THROTTLE_BURST_MS = 8, /* A reader that keeps up need not wait after a large batch. */
     THROTTLE_WAIT_MAX_MS = 100,
+    READER_PAUSE_MS = 1000, /* What was published during a longer pause is a backlog. */
 };
 
 struct readers {
@@ -203,10 +204,21 @@ static void throttle(struct client_reader *r, uint64_t bytes)
     r->resume_ms = c->read_clock / THROTTLED_BYTES_PER_MS;
 }
 
-bool reader_admit(struct client_reader *r, uint64_t bytes)
+void reader_note_growth(struct client_reader *r, uint64_t offsets)
+{
+    uint64_t now_ms = r->channel->connection->broker->now_ms;
+    r->grown_offsets = now_ms > r->grown_ms + READER_PAUSE_MS ? 0 : r->grown_offsets + offsets;
+    r->grown_ms = now_ms;
+}
+
+/* The node's own traffic does not say how fast a connection has to read. That may have many consumers of one stream,
+ * and its streams may be stored on other nodes. So only the share of a reply that gains on the publishers is throttled. */
+bool reader_admit(struct client_reader *r, uint64_t bytes, uint64_t offsets)
 {
     if (!read_claim_admit(&r->claim, r->channel->connection, bytes)) return false;
-    throttle(r, bytes);
+    uint64_t exempt = u64_min(offsets, r->grown_offsets);
+    r->grown_offsets -= exempt;
+    throttle(r, exempt ? bytes / offsets * (offsets - exempt) : bytes);
     return true;
 }
 

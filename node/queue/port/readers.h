@@ -2,7 +2,8 @@
  *
  * Readers are no part of any group's state. Each has at most one request, which is repeated until its reply arrives, so
  * whoever serves it (node/queue/leader/reads.h) may fail at any time. Every reply has to fit the read budget.
- * While small messages are being published, a connection's large reads are throttled, so that confirms stay fast.
+ * While small messages are being published, a connection's large reads are throttled, so that confirms stay fast. What it
+ * reads only to keep up with the growth of its streams is exempt.
  *
  * A kind of reader embeds struct client_reader as its first member. Thread: the channel's shard. */
 #ifndef WARREN_NODE_QUEUE_PORT_READERS_H
@@ -39,6 +40,7 @@ struct client_reader {
     uint64_t barrier_port, barrier;
     uint64_t posted_ms;
     uint64_t resume_ms; /* The throttle holds its requests back until then. */
+    uint64_t grown_offsets, grown_ms; /* The growth of its streams that it has yet to read, and when that was noted. */
     uint32_t retry_ms;
     bool was_posted; /* The current request has been sent before. */
     bool takes_turns; /* Only a few such requests are under way at once. */
@@ -59,8 +61,11 @@ void reader_ask(struct client_reader *r, uint32_t retry_ms);
 void reader_await_commit(struct client_reader *r);
 /* Withdraws the request, so that its reply is ignored. */
 void reader_withdraw(struct client_reader *r);
-/* Returns whether a reply of this size may be used. Otherwise the request is repeated when the budget has room. */
-bool reader_admit(struct client_reader *r, uint64_t bytes);
+/* Notes that the reader's streams have grown by so many offsets since the last call. */
+void reader_note_growth(struct client_reader *r, uint64_t offsets);
+/* Returns whether a reply of this size may be used. Otherwise the request is repeated when the budget has room. `offsets`
+ * says how far the reply advances the reader in its streams. */
+bool reader_admit(struct client_reader *r, uint64_t bytes, uint64_t offsets);
 /* Closes the reader, and tells its client that the consumer is cancelled. */
 void reader_cancel(struct client_reader *r);
 

@@ -12,6 +12,7 @@
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/readers.h"
+#include "replication/store/run.h"
 #include "replication/sys/throttle.h"
 #include "router/members.h"
 
@@ -66,8 +67,16 @@ static void on_info(const struct session *s, struct session_info *info)
     info->peer = "client";
 }
 
-static const struct session_protocol protocol = {
-    .info = on_info, .reply = on_reply, .consumer_cancelled = on_cancelled, .registry_changed = on_registry};
+static void on_piece(struct session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next)
+{
+    (void)s, (void)channel, (void)reader, (void)piece, (void)next;
+}
+
+static const struct session_protocol protocol = {.info = on_info,
+                                                 .reply = on_reply,
+                                                 .piece = on_piece,
+                                                 .consumer_cancelled = on_cancelled,
+                                                 .registry_changed = on_registry};
 
 static void take(struct broker *broker, struct mail *m)
 {
@@ -285,31 +294,28 @@ static uint64_t broker_now_ns(void *self)
     return ((struct broker *)self)->now_ms * 1000000;
 }
 
-/* Answers a read with so many bytes and asks again. Returns how long the new request has to wait, and passes that time. */
-static uint64_t wait_after_read(struct bench *b, uint32_t bytes)
+enum { MIB = 1 << 20, RANGE_OFFSETS = 16 };
+
+/* Returns a new range of so many bytes, with one batch. */
+static struct part range_of_size(uint32_t bytes)
 {
-    const struct backend *backend = broker_connection_backend(b->connection);
-    struct stream_query query = {.group = GROUP,
-                                 .kind = STREAM_QUERY_READ,
-                                 .bytes = bytes,
-                                 .items = &(struct stream_query_item){.stream = QUEUE},
-                                 .count = 1,
-                                 .done = count_results,
-                                 .arg = b};
-    backend->query_streams(b->connection, b->channel, &query);
-    ports_flush(&b->broker);
+    struct buf head = {0};
+    struct run_line line = {.messages = RANGE_OFFSETS, .size = bytes - RUN_LINE_SIZE - 2 * (uint32_t)sizeof(uint32_t)};
+    buf_put_le32(&head, 1);
+    buf_put_le32(&head, RUN_VERSION);
+    buf_put(&head, &line, sizeof line);
     struct blob *range = blob_create(bytes);
     memset(range->data, 0, bytes);
-    struct mail *reply = mail_create(MAIL_STREAM_RESULTS);
-    reply->port = b->port;
-    reply->serial = b->serial;
-    stream_mail_add_result(reply, &(struct stream_result){.range = {range, 0, bytes}});
-    blob_unref(range);
-    readers_mail(&b->broker, reply);
+    memcpy(range->data, head.data, head.size);
+    buf_close(&head);
+    return (struct part){range, 0, bytes};
+}
 
+/* Returns how long the next request has to wait, and passes that time. */
+static uint64_t wait_for_request(struct bench *b)
+{
     uint64_t began_ms = b->broker.now_ms;
     b->posted_count = 0;
-    backend->query_streams(b->connection, b->channel, &query);
     for (ports_flush(&b->broker); !b->posted_count; ports_flush(&b->broker)) {
         assert_false(readers_have_work(&b->broker));
         assert_in_range(readers_deadline_ms(&b->broker), b->broker.now_ms + 1, began_ms + 100);
@@ -319,16 +325,53 @@ static uint64_t wait_after_read(struct bench *b, uint32_t bytes)
     return b->broker.now_ms - began_ms;
 }
 
+static uint64_t ask(struct bench *b, enum stream_query_kind kind, uint32_t bytes)
+{
+    struct stream_query query = {.group = GROUP,
+                                 .kind = kind,
+                                 .bytes = bytes,
+                                 .items = &(struct stream_query_item){.stream = QUEUE},
+                                 .count = 1,
+                                 .done = count_results,
+                                 .arg = b,
+                                 .is_consumer = kind == STREAM_QUERY_ENDS};
+    broker_connection_backend(b->connection)->query_streams(b->connection, b->channel, &query);
+    return wait_for_request(b);
+}
+
+static void reply_to_query(struct bench *b, struct stream_result result)
+{
+    struct mail *reply = mail_create(MAIL_STREAM_RESULTS);
+    reply->port = b->port;
+    reply->serial = b->serial;
+    stream_mail_add_result(reply, &result);
+    blob_unref(result.range.blob);
+    readers_mail(&b->broker, reply);
+}
+
+/* Answers a read with so many bytes and asks again. Returns how long the new request has to wait. */
+static uint64_t wait_after_read(struct bench *b, uint32_t bytes)
+{
+    ask(b, STREAM_QUERY_READ, bytes);
+    reply_to_query(b, (struct stream_result){.range = range_of_size(bytes)});
+    return ask(b, STREAM_QUERY_READ, bytes);
+}
+
+static void begin_with_foreground(struct bench *b, struct foreground *foreground)
+{
+    *foreground = (struct foreground){.now_ns = broker_now_ns, .self = &b->broker};
+    begin(b, SELF);
+    read_budget_set_bounds(&b->broker, (uint64_t)64 * MIB, (uint64_t)64 * MIB);
+    b->broker.params.foreground = foreground;
+    b->broker.now_ms = 1000;
+}
+
 static void large_reads_are_throttled_beside_small_messages(void **state)
 {
-    enum { MIB = 1 << 20 };
     (void)state;
     struct bench b;
-    struct foreground foreground = {.now_ns = broker_now_ns, .self = &b.broker};
-    begin(&b, SELF);
-    read_budget_set_bounds(&b.broker, (uint64_t)64 * MIB, (uint64_t)64 * MIB);
-    b.broker.params.foreground = &foreground;
-    b.broker.now_ms = 1000;
+    struct foreground foreground;
+    begin_with_foreground(&b, &foreground);
     for (unsigned i = 0; i < 3; i++) assert_int_equal(wait_after_read(&b, MIB), 0);
 
     foreground_note(&foreground, b.broker.now_ms, 1);
@@ -343,6 +386,58 @@ static void large_reads_are_throttled_beside_small_messages(void **state)
     end(&b);
 }
 
+/* These two read 1 MiB from a stream that ends at `stream_end`, and return the wait that follows. */
+static uint64_t wait_after_fetch(struct bench *b, uint64_t stream_end)
+{
+    ask(b, STREAM_QUERY_ENDS, 0);
+    reply_to_query(b, (struct stream_result){.next = stream_end});
+    return wait_after_read(b, MIB);
+}
+
+static uint64_t wait_after_range(struct bench *b, uint64_t stream_end)
+{
+    struct mail *reply = mail_create(MAIL_PIECE);
+    reply->port = b->port;
+    reply->serial = b->serial;
+    reply->part = range_of_size(MIB);
+    reply->piece.stream_end = stream_end;
+    readers_mail(&b->broker, reply);
+    backend_read_more(b->connection, b->channel, READER);
+    return wait_for_request(b);
+}
+
+static void check_growth_is_exempt(uint64_t (*wait_after)(struct bench *b, uint64_t stream_end))
+{
+    struct bench b;
+    struct foreground foreground;
+    uint64_t stream_end = 1000000;
+    begin_with_foreground(&b, &foreground);
+    place_comes(&b, b.serial, 0);
+    backend_read_more(b.connection, b.channel, READER);
+    wait_for_request(&b);
+    foreground_note(&foreground, b.broker.now_ms, 1);
+    assert_int_equal(wait_after(&b, stream_end), 0);
+    assert_int_equal(wait_after(&b, stream_end), 8);
+    for (unsigned i = 0; i < 5; i++) assert_int_equal(wait_after(&b, stream_end += RANGE_OFFSETS), 0);
+    assert_int_equal(wait_after(&b, stream_end += RANGE_OFFSETS / 2), 4);
+    assert_int_equal(wait_after(&b, stream_end - 1), 8);
+    assert_int_equal(wait_after(&b, stream_end), 8);
+
+    b.broker.now_ms += 5000; /* What is published during a pause is a backlog. */
+    foreground_note(&foreground, b.broker.now_ms, 1);
+    wait_after(&b, stream_end *= 2);
+    wait_after(&b, stream_end);
+    assert_int_equal(wait_after(&b, stream_end), 8);
+    end(&b);
+}
+
+static void a_reader_may_always_keep_up_with_its_stream(void **state)
+{
+    (void)state;
+    check_growth_is_exempt(wait_after_fetch);
+    check_growth_is_exempt(wait_after_range);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -350,6 +445,7 @@ int main(void)
         cmocka_unit_test(a_no_is_for_the_group_to_say),
         cmocka_unit_test(fetches_share_the_read_budget),
         cmocka_unit_test(large_reads_are_throttled_beside_small_messages),
+        cmocka_unit_test(a_reader_may_always_keep_up_with_its_stream),
         cmocka_unit_test(another_leader_is_asked_by_the_group),
         cmocka_unit_test(a_lost_answer_is_not_waited_for),
         cmocka_unit_test(a_leader_on_another_node_is_asked_by_mail),
