@@ -111,10 +111,11 @@ def test_records():
         fill_orders(cluster)
         for query, expected in {"": range(30, 50), "count=3&before=30": range(27, 30), "before=2": range(2), "from=48": range(48, 50),
                                 "from=%20Earliest&count=100": range(50), "from=latest": [], "from=1h": [], "from=999": [],
+                                "from=7d": [], "from=7D": [], "from=36500d&count=1": [0],
                                 f"from={name(minute(9.5))}&count=2": range(10, 12)}.items():
             assert offsets(api, query) == list(expected), query
         assert offsets(api, "", partition=2) == []
-        for query in "count=0", "count=101", "from=-1", "from=soon", "before=x", "from=1&before=2":
+        for query in "count=0", "count=101", "from=-1", "from=soon", "from=d", "from=0d", "before=x", "from=1&before=2":
             api("GET", f"{TOPICS}/orders/partitions/0/records?{query}", expect=400)
 
         produce(cluster.kafka, "odd", ODD_RECORDS)

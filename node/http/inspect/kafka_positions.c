@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
+#include "base/split.h"
 #include "base/u64.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/request/load_budget.h"
@@ -18,6 +19,7 @@ enum {
     SEARCHES_AT_ONCE = 1024,
     SEARCH_BYTES = 8 << 20, /* that they read together. Each Raft group may add one batch. */
     SEARCH_TIMEOUT_MS = 120000,
+    DAY_MS = 24 * 60 * 60 * 1000,
 };
 
 /* --- Places --- */
@@ -27,6 +29,15 @@ static bool is_word(struct slice text, const char *word)
     return text.size == strlen(word) && strncasecmp((const char *)text.data, word, text.size) == 0;
 }
 
+/* RabbitMQ's ages have a capital D for days, which Kafka's users do not expect. */
+static bool parse_days(struct slice text, uint8_t *from, uint64_t *ms)
+{
+    int64_t days = text.data[text.size - 1] == 'd' ? split_number(slice_of(text.data, text.size - 1), INT32_MAX) : -1;
+    *from = LOG_AGE;
+    *ms = days > 0 ? (uint64_t)days * DAY_MS : 0;
+    return days > 0;
+}
+
 bool kafka_place_parse(struct slice text, struct kafka_place *place)
 {
     uint8_t from;
@@ -34,7 +45,8 @@ bool kafka_place_parse(struct slice text, struct kafka_place *place)
     while (text.size && isspace(text.data[text.size - 1])) text.size--;
     *place = (struct kafka_place){is_word(text, "latest") ? KAFKA_PLACE_LATEST : KAFKA_PLACE_EARLIEST};
     if (is_word(text, "earliest") || is_word(text, "latest")) return true;
-    if (!text.size || !log_offset_parse(&(struct amqp_value){.type = 'S', .bytes = text}, &from, &place->ms))
+    const struct amqp_value value = {.type = 'S', .bytes = text};
+    if (!text.size || (!parse_days(text, &from, &place->ms) && !log_offset_parse(&value, &from, &place->ms)))
         return false;
     uint64_t now_ms = clock_wall_ms();
     if (from == LOG_AGE) place->ms = now_ms - u64_min(now_ms, place->ms);

@@ -10,7 +10,7 @@
 
 enum { KAFKA_ALL_PARTITIONS = -1, KAFKA_POSITIONS_MAX = 20000 /* of one request */ };
 
-#define KAFKA_PLACE_HELP "earliest, latest, a time such as 2026-08-31T12:00:00Z, or an age such as 2h"
+#define KAFKA_PLACE_HELP "earliest, latest, a time such as 2026-08-31T12:00:00Z, or an age such as 30m, 2h or 7d"
 
 /* Where to go in each partition. */
 struct kafka_place {
