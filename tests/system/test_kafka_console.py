@@ -128,16 +128,22 @@ def test_records():
         assert (len(large["headers"]), large["header_count"], shown(foreign["value"])) == (32, 40, b"from AMQP")
 
 
+def fill_prices(cluster):
+    """Returns the offsets that compaction has left."""
+    kept = [*range(40), 1500, 1501, 1700, 2990, 2999]
+    create_topic(cluster.kafka, "prices", 1, {"cleanup.policy": "compact", "segment.ms": "1000", "max.compaction.lag.ms": "1000"})
+    produce(cluster.kafka, "prices", [
+        {"key": str(at if at in kept else kept[-1]), "value": b"1", "timestamp": START_MS + at * MINUTE_MS} for at in range(3000)],
+        batch_num_messages=100)
+    kit.wait_for("the compaction", lambda: Api(cluster.nodes[0]).get(f"{TOPICS}/prices")["records"] == len(kept))
+    return kept
+
+
 def test_gaps():
     """Pages are full in both directions, and a reset to a time finds the next record, although compaction has left gaps"""
-    kept = [*range(40), 1500, 1501, 1700, 2990, 2999]
     with kafka_cluster() as cluster:
         api, place = Api(cluster.nodes[0]), f"{TOPICS}/prices/partitions/0/records?count=7"
-        create_topic(cluster.kafka, "prices", 1, {"cleanup.policy": "compact", "segment.ms": "1000", "max.compaction.lag.ms": "1000"})
-        produce(cluster.kafka, "prices", [
-            {"key": str(at if at in kept else kept[-1]), "value": b"1", "timestamp": START_MS + at * MINUTE_MS} for at in range(3000)],
-            batch_num_messages=100)
-        kit.wait_for("the compaction", lambda: api.get(f"{TOPICS}/prices")["records"] == len(kept))
+        kept = fill_prices(cluster)
         backward, forward = [api.get(place)], [api.get(f"{place}&from=earliest")]
         while backward[0]["start"] > 0:
             backward.insert(0, api.get(f"{place}&before={backward[0]['start']}"))
@@ -220,3 +226,13 @@ def test_page():
         commit(cluster.kafka, "reports", "wide", {0: 0})
         browse(cluster.nodes[0], "topics", "page_kafka.py", cluster.kafka)
         assert committed(cluster.kafka, "billing", "orders", 3) == {0: 10, 1: 5, 2: 0}
+
+
+@pytest.mark.limit(300)
+@pytest.mark.long
+def test_page_with_a_dead_node():
+    """The page shows the replicas that are down, and the gaps between records"""
+    with kafka_cluster(3) as cluster:
+        fill_prices(cluster)
+        kit.kill(cluster.nodes[2])
+        browse(cluster.nodes[0], "degraded", "page_kafka.py")

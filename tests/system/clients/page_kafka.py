@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The browser's part of two tests: `page_kafka.py BASE_URL kafka` and `page_kafka.py BASE_URL topics KAFKA_ADDRESS`."""
+"""The browser's part of three tests: `page_kafka.py BASE_URL kafka|degraded` and `page_kafka.py BASE_URL topics KAFKA_ADDRESS`."""
 
 import pathlib
 import sys
@@ -101,5 +101,16 @@ def topics(tour: Any) -> None:
     reset(tour, sys.argv[3])
 
 
+def degraded(tour: Any) -> None:
+    tour.go("topics", "Kafka topics")
+    tour.shows("1 under-replicated")
+    follow(tour, "prices")
+    tour.shows("warren@node3 down", " in sync", " leader")
+    look_at(tour, "kafka-degraded", 1100)
+    follow(tour, "Browse records")
+    tour.shows("1,500\nafter a gap of 1,460", "2,999\nafter a gap of 8")
+    look_at(tour, "kafka-gaps", 1200)
+
+
 if __name__ == "__main__":
-    run({"kafka": kafka, "topics": topics})
+    run({"kafka": kafka, "topics": topics, "degraded": degraded})
