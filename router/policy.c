@@ -19,6 +19,8 @@
 
 enum { DEFAULT_FIRST_RETRY_MS = 1000 };
 
+#define COMPACTION_KEY "compaction-key"
+
 enum target { CLASSIC_QUEUES = 1, QUORUM_QUEUES = 2, STREAMS = 4, EXCHANGES = 8 };
 
 struct policy {
@@ -188,6 +190,25 @@ static const struct policy *fitting(const struct policy_list *list, struct slice
     return NULL;
 }
 
+/* Returns the first policy from `p` on that would compact the stream, or NULL. */
+static const struct policy *next_compacting(const struct policy_list *list, const struct policy *p,
+                                            const struct queue_record *stream)
+{
+    for (; p && p < list->items + list->count && slice_equal(p->item->vhost, stream->vhost); p++)
+        if (json_object_get(p->definition, COMPACTION_KEY) && concerns_log(p->definition) &&
+            fits(p, stream->name, STREAMS))
+            return p;
+    return NULL;
+}
+
+/* The names of two policies must not decide whether a limit deletes the last values of keys. */
+static const struct policy *break_tie(const struct policy_list *list, const struct policy *p,
+                                      const struct queue_record *stream)
+{
+    const struct policy *compacting = next_compacting(list, p, stream);
+    return compacting && compacting->priority == p->priority ? compacting : p;
+}
+
 /* `best` is the stream's matching policy with the highest priority, or NULL. */
 static struct policy_fallback fallback_of(const struct topology *t, const struct policy_list *list,
                                           const struct policy *best, const struct queue_record *stream)
@@ -196,6 +217,7 @@ static struct policy_fallback fallback_of(const struct topology *t, const struct
     for (const struct policy *p = best + 1; p < list->items + list->count; p++) {
         if (!slice_equal(p->item->vhost, stream->vhost)) break;
         if (!suits_streams(p) || !fits(p, stream->name, STREAMS)) continue;
+        p = break_tie(list, p, stream);
         bool is_withheld = stream->id && stream->id <= withheld_policy_last_queue(t, p->item);
         return (struct policy_fallback){p->item, is_withheld ? NULL : p->definition};
     }
@@ -209,6 +231,7 @@ static void match(const struct topology *t, struct slice vhost, struct slice nam
     const struct policies *p = policies_of(t);
     const struct policy *own = fitting(&p->lists[0], vhost, name, target);
     const struct policy *operators = fitting(&p->lists[1], vhost, name, target);
+    if (target == STREAMS) own = break_tie(&p->lists[0], own, queue);
     *m = (struct policy_match){own ? own->item : NULL, operators ? operators->item : NULL, own ? own->definition : NULL,
                                operators ? operators->definition : NULL};
     if (target != STREAMS) return;
@@ -387,6 +410,20 @@ static void choose_compaction(bool has_limit, struct queue_settings *settings)
     if (slice_is(c->header, KAFKA_HEADER_KEY)) c->header = (struct slice){0};
 }
 
+static bool has_retention(const json_t *definition)
+{
+    return json_object_get(definition, "max-age") || json_object_get(definition, "max-length-bytes");
+}
+
+/* Returns true if a matching policy, whatever its priority, asks for compaction without limits. */
+static bool is_meant_to_keep_keys(const struct topology *t, const struct queue_record *stream)
+{
+    const struct policy_list *list = &policies_of(t)->lists[0];
+    size_t first = first_of_vhost(list, stream->vhost);
+    const struct policy *p = first < list->count ? next_compacting(list, &list->items[first], stream) : NULL;
+    return p && !has_retention(p->definition);
+}
+
 /* As in RabbitMQ, a stream's policy overrides its arguments, and an operator policy can only lower the result. As in
  * Kafka, a topic's own configuration overrides the defaults, which the policy provides. */
 static void merge_into_stream(const struct topology *t, const struct policy_match *m, const struct queue_record *stream,
@@ -395,18 +432,20 @@ static void merge_into_stream(const struct topology *t, const struct policy_matc
     const json_t *own = concerns_log(m->definition) ? m->definition : m->fallback.definition;
     const json_t *operators =
         m->operator_fallback.definition ? m->operator_fallback.definition : m->operator_definition;
-    bool has_limit = settings->compaction.header.size
-                         ? settings->log_age_ms >= 0 || settings->max_length_bytes >= 0
-                         : json_object_get(own, "max-age") || json_object_get(own, "max-length-bytes");
+    struct compaction_settings *c = &settings->compaction;
+    bool has_limit = c->header.size ? settings->log_age_ms >= 0 || settings->max_length_bytes >= 0 : has_retention(own);
     FOR_SETTINGS(row)
         if (merges_into_streams(row) && !(row->merge == MERGE_ARGUMENT_FIRST && has_argument(stream, row)))
             merge_value(row, MERGE_POLICY_FIRST, json_object_get(own, row->key), settings);
+    /* A policy without limits can end the cleaning by outranking it, but it must not bring other limits into force. */
+    bool is_outranked = !c->header.size && !has_limit && is_meant_to_keep_keys(t, stream);
+    if (is_outranked) c->header = slice_str(COMPACTION_KEY); /* A topic's own cleanup policy clears it. */
     choose_compaction(has_limit, settings);
     kafka_topic_apply_config(t, stream, settings);
     FOR_SETTINGS(row)
         if (merges_into_streams(row)) merge_value(row, row->merge, json_object_get(operators, row->key), settings);
-    if (settings->compaction.mode == COMPACTION_ONLY) settings->log_age_ms = settings->max_length_bytes = QUEUE_NO_LIMIT;
-    if (topology_level(t) < LEVEL_OF_VERSION_1_1) settings->compaction.mode = COMPACTION_OFF;
+    if (c->mode == COMPACTION_ONLY) settings->log_age_ms = settings->max_length_bytes = QUEUE_NO_LIMIT;
+    if ((is_outranked && c->header.size) || topology_level(t) < LEVEL_OF_VERSION_1_1) c->mode = COMPACTION_OFF;
 }
 
 /* Any of the trace keys turns tracing on. */

@@ -16,12 +16,17 @@ static struct topology *topology_at(uint16_t level)
     return t;
 }
 
-static void set_policy(struct topology *t, enum registry_kind kind, const char *definition)
+static void set_named(struct topology *t, enum registry_kind kind, const char *name, int priority, const char *definition)
 {
     struct buf value = {0};
-    buf_printf(&value, "{\"apply-to\":\"streams\",\"definition\":%s,\"pattern\":\"\",\"priority\":0}", definition);
-    accepted(t, registry_set_command(kind, S("/"), S("p"), S(""), buf_slice(&value)));
+    buf_printf(&value, "{\"apply-to\":\"queues\",\"definition\":%s,\"pattern\":\"\",\"priority\":%d}", definition, priority);
+    accepted(t, registry_set_command(kind, S("/"), slice_str(name), S(""), buf_slice(&value)));
     buf_close(&value);
+}
+
+static void set_policy(struct topology *t, enum registry_kind kind, const char *definition)
+{
+    set_named(t, kind, "p", 0, definition);
 }
 
 /* Of the header, only the size of the result can be used. */
@@ -78,6 +83,37 @@ static void a_limit_beside_the_key_applies(void **state)
     topology_destroy(t);
 }
 
+static void compaction_wins_a_tie(void **state)
+{
+    (void)state;
+    struct topology *t = topology_at(LEVEL_OF_VERSION_1_1);
+    set_policy(t, REGISTRY_POLICY, "{\"compaction-key\":\"id\"}");
+    set_named(t, REGISTRY_POLICY, "a", 0, "{\"max-age\":\"1D\"}");
+    assert_keeps_last_values(settings_of(t, "x-max-age", "1s"), 2);
+    set_named(t, REGISTRY_POLICY, "for queues", 1, "{\"message-ttl\":1}");
+    assert_keeps_last_values(settings_of(t, "x-max-age", "1s"), 2);
+    topology_destroy(t);
+}
+
+static void a_higher_policy_deletes_only_by_its_own_limits(void **state)
+{
+    (void)state;
+    struct topology *t = topology_at(LEVEL_OF_VERSION_1_1);
+    set_policy(t, REGISTRY_POLICY, "{\"compaction-key\":\"id\"}");
+    set_policy(t, REGISTRY_OPERATOR_POLICY, "{\"max-length-bytes\":5}");
+    set_named(t, REGISTRY_POLICY, "higher", 1, "{\"queue-leader-locator\":\"balanced\"}");
+    struct queue_settings s = settings_of(t, "x-max-age", "1s");
+    assert_true(!s.compaction.mode && s.log_age_ms < 0 && s.max_length_bytes < 0);
+    assert_keeps_last_values(settings_of(t, KAFKA_CONFIG_ARGUMENT, "{\"cleanup.policy\":\"compact\"}"), 0);
+    assert_int_equal(settings_of(t, KAFKA_CONFIG_ARGUMENT, "{\"cleanup.policy\":\"delete\"}").max_length_bytes, 5);
+    s = settings_of(t, KAFKA_CONFIG_ARGUMENT, "{\"retention.ms\":\"7\"}");
+    assert_true(!s.compaction.mode && s.log_age_ms == 7);
+    set_named(t, REGISTRY_POLICY, "higher", 1, "{\"max-age\":\"1D\"}");
+    s = settings_of(t, "x-max-age", "1s");
+    assert_true(!s.compaction.mode && s.log_age_ms == DAY_MS);
+    topology_destroy(t);
+}
+
 static void version_1_keeps_everything_instead(void **state)
 {
     (void)state;
@@ -94,6 +130,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_policy_deletes_a_last_value),
         cmocka_unit_test(a_limit_beside_the_key_applies),
+        cmocka_unit_test(compaction_wins_a_tie),
+        cmocka_unit_test(a_higher_policy_deletes_only_by_its_own_limits),
         cmocka_unit_test(version_1_keeps_everything_instead),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
