@@ -124,7 +124,9 @@ struct kafka_record_rules kafka_record_rules(const struct topology *t, const str
         int64_t difference_ms = duration_of(config, "message.timestamp.difference.max.ms", INT64_MAX);
         rules.before_max_ms = duration_of(config, "message.timestamp.before.max.ms", difference_ms);
         rules.after_max_ms = duration_of(config, "message.timestamp.after.max.ms", difference_ms);
-        rules.needs_keys = kafka_cleanup_of(config).compacts;
+        struct kafka_cleanup cleanup = kafka_cleanup_of(config);
+        rules.needs_keys = cleanup.compacts;
+        rules.refuses_deletion = cleanup.compacts && !cleanup.deletes;
         rules.uses_append_time = slice_is(json_text(config, "message.timestamp.type"), "LogAppendTime");
     }
     json_decref(config);

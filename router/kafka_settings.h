@@ -36,6 +36,7 @@ struct kafka_record_rules {
     uint64_t batch_size_max;             /* UINT64_MAX: the topic sets no limit. */
     int64_t before_max_ms, after_max_ms; /* How far a timestamp can be from the broker's time; INT64_MAX: any. */
     bool needs_keys;
+    bool refuses_deletion; /* DeleteRecords would remove the last values of keys. */
     bool uses_append_time;
 };
 

@@ -14,6 +14,7 @@ from kafka.protocol.produce import ProduceRequest, ProduceResponse
 from kafka.record.default_records import DefaultRecordBatchBuilder
 
 import kafka_kit
+import kafka_requests
 import kit
 import stream_client
 import test_stream_protocol
@@ -156,6 +157,19 @@ def test_blocked() -> None:
 
         Api(node).post(f"/queues/%2F/{STREAM}/actions", {"action": "pause", "what": "publishes"}, expect=204)
         kit.wait_for("the stream is paused", lambda: client.produce(batch(b"b")) == (TRY_LATER, -1))
+
+
+def test_delete_compacted() -> None:
+    """As in Kafka, DeleteRecords needs `delete` in the cleanup policy of a compacted topic"""
+    policy_violation = 44
+    with kafka_kit.kafka_cluster() as cluster, kafka_requests.Connection(cluster.kafka) as admin:
+        assert admin.create(TOPIC, config={"cleanup.policy": "compact"}) == 0
+        kafka_kit.produce(cluster.kafka, TOPIC, [{"key": b"key", "value": b"last"}])
+        client = Client(cluster.nodes[0])
+        assert client.delete_records(-1) == (policy_violation, -1)
+        assert values(cluster.nodes[0], 1) == [b"last"]
+        assert admin.alter(TOPIC, {"cleanup.policy": "compact,delete"}) == 0
+        assert client.delete_records(-1) == (0, 1)
 
 
 def test_delete_records() -> None:

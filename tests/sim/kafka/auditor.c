@@ -60,12 +60,18 @@ static int64_t draw_offset(struct kafka_client *c, unsigned partition)
     return random_percent(c->s->random, 40) ? end : (int64_t)random_below(c->s->random, (uint64_t)end + 1);
 }
 
+static bool refuses_deletion(const struct kafka_client *c)
+{
+    const struct cleanup_rules *rules = &c->k->log.cleanup;
+    return rules->compacts && !rules->by_header && !rules->retention_ms;
+}
+
 static void delete_records(struct kafka_client *c, unsigned partition)
 {
     struct kafka_delete_records_partition item = {(int32_t)partition, draw_offset(c, partition)};
     struct kafka_delete_records_topic topic = {slice_str(SIM_TOPIC), {&item, 1}};
     struct kafka_delete_records_request request = {{&topic, 1}, SIM_REQUEST_TIMEOUT_MS};
-    log_model_note_deletion(&c->k->log, partition, item.offset);
+    if (!refuses_deletion(c)) log_model_note_deletion(&c->k->log, partition, item.offset);
     kafka_client_send(c, KAFKA_API_DELETE_RECORDS, 0, &request)->asked[0] = item.offset;
 }
 
@@ -76,7 +82,9 @@ static void on_deleted(struct kafka_client *c, const struct sent_request *reques
     CHECK(response->topics.items->partitions.count == 1);
     const struct kafka_delete_records_partition_result *result = response->topics.items->partitions.items;
     CHECK((unsigned)result->index < SIM_PARTITIONS_MAX);
+    if (refuses_deletion(c) && result->error == KAFKA_POLICY_VIOLATION) return;
     if (!kafka_client_accept(c, result->error)) return;
+    kafka_client_expect(c, !refuses_deletion(c), "the deletion of records from a topic that only compacts");
     kafka_client_expect(c, result->low_watermark >= request->asked[0], "a start below the records that it has deleted");
     log_model_note_start(&c->k->log, (unsigned)result->index, result->low_watermark, request->sent_ms);
     c->k->counters[COUNT_DELETIONS]++;

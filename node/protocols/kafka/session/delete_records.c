@@ -1,6 +1,7 @@
 /* DeleteRecords. It frees space, so alarms do not block it. */
 #include "node/formats/kafka/errors.h"
 #include "node/protocols/kafka/session/produce_writes.h"
+#include "router/kafka_settings.h"
 
 static void respond(struct kafka_session *s, struct kafka_write_set *set)
 {
@@ -51,6 +52,8 @@ enum kafka_progress kafka_delete_records(struct kafka_session *s, struct kafka_r
     if (kafka_find_partition(s, topic->name, p->index, KAFKA_USE_CONFIGURE, &stream, &error) == RULE_WAIT)
         return kafka_wait_for_rule(s);
     set->partition++;
+    if (!error && kafka_record_rules(access_topology(&s->principal), stream).refuses_deletion)
+        error = KAFKA_POLICY_VIOLATION;
     if (error) {
         kafka_writes_refuse(s, set, error, NULL);
         return KAFKA_AGAIN;
