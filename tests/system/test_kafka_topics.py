@@ -103,6 +103,7 @@ def test_cleanup_policy() -> None:
         api.put("/operator-policies/%2F/all", {"pattern": "", "definition": {"max-length-bytes": 1}})
         assert client.create("kept", config={key: "compact", "retention.ms": "1", "segment.bytes": "14"}) == 0
         assert client.create("window", config={key: "compact,delete", "retention.ms": "2000"}) == 0
+        assert described(client, "window", "segment.bytes") == str(64 << 20)
         for topic in "kept", "window":
             assert client.produce(topic) == INVALID_RECORD
             assert produce(cluster.kafka, topic, [{"key": name, "value": bytes(100_000)} for name in (b"", b"a", b"b")]) == [0, 1, 2]

@@ -41,6 +41,7 @@ static struct slice inherited_value(struct stream_values *v, struct slice key)
         snprintf(v->text, sizeof v->text, "%g", (double)c->dirty_ratio / FACTOR_ONE);
         return slice_str(v->text);
     }
+    if (slice_is(key, "segment.bytes") && c->mode) return digits(v, COMPACTION_SEGMENT_BYTES);
     if (slice_is(key, "segment.ms")) ms = v->settings.log_run_ms;
     if (slice_is(key, "delete.retention.ms")) ms = c->tombstone_ms;
     if (slice_is(key, "min.compaction.lag.ms")) ms = c->min_lag_ms;
