@@ -3,6 +3,7 @@
 import contextlib
 import json
 import random
+import signal
 import struct
 import subprocess
 from typing import Any
@@ -212,6 +213,29 @@ def test_kills() -> None:
         for node in cluster.nodes:
             wait_for_length(node, "t-0", keys)
             assert last_values(node.kafka, "t", offsets[-1] + 1) == table
+
+
+def first_offset(node: Any) -> int:
+    with Connection(node.kafka) as client:
+        request = FetchRequest[4](-1, 100, 1, 1, 0, [("t", [(0, 0, 1)])])
+        batches = kit.wait_for("a batch", lambda: client.ask(request).topics[0][1][0][-1], interval=0)
+    return int(next(iter(kafka.record.MemoryRecords(batches).next_batch())).offset)
+
+
+def test_returning_node() -> None:
+    """A node that has missed a tombstone and its removal does not serve the deleted value while it catches up"""
+    with kafka_cluster(3) as cluster:
+        create_topic(cluster.kafka, "t", config={**EAGER, "delete.retention.ms": "1000"})
+        produce(cluster.kafka, "t", [{"key": "deleted", "value": "old"}])
+        leader = kit.wait_for("a leader", lambda: cluster.leader("t-0"))
+        follower = kit.others(cluster, leader)[0]
+        assert first_offset(follower) == 0
+        follower.process.send(signal.SIGSTOP)
+        backlog = [{"key": "often", "value": bytes(500_000)}] * 100
+        *_, last = produce(leader.kafka, "t", [*backlog, {"key": "deleted", "value": None}, {"key": "often", "value": "last"}])
+        wait_for_length(leader, "t-0", 1)
+        follower.process.send(signal.SIGCONT)
+        assert first_offset(follower) == last
 
 
 @pytest.mark.long

@@ -219,6 +219,7 @@ static bool has_all_items(const struct query *q)
         struct run *run = queue_machine_run(q->base.host->queues, item.stream, item.offset);
         item.offset = offset_gaps_skip(queue_machine_offset_gaps(q->base.host->queues, item.stream), item.offset);
         if (!run || run_is_retired(run) || run_written(run) <= item.offset) return false;
+        if (read_may_be_outdated(&q->base, item.stream)) return false;
     }
     return true;
 }

@@ -238,7 +238,14 @@ static bool open_read(struct served_read *base)
     return !what.failed;
 }
 
-const struct read_kind range_reads = {MAIL_READ, sizeof(struct read), READ_KEPT_MS, open_read, .serve = serve};
+/* A reader that waits for new messages stays with its replica. */
+static bool can_serve(const struct served_read *base)
+{
+    const struct read *r = (const struct read *)base;
+    return !queue_machine_run(base->host->queues, r->queue, r->offset) || !read_may_be_outdated(base, r->queue);
+}
+
+const struct read_kind range_reads = {MAIL_READ, sizeof(struct read), READ_KEPT_MS, open_read, can_serve, serve};
 
 void range_reads_tick(struct host *h)
 {

@@ -1,10 +1,12 @@
 #include "node/queue/leader/reads.h"
 
 #include "node/queue/leader/large_cache.h"
+#include "node/queue/machine/compaction.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/replay.h"
 #include "replication/group/lost.h"
 #include "replication/store/run.h"
+#include "router/policy.h"
 
 enum {
     LINK_GROUP_BYTES_MAX = 4 << 20, /* that wait on the connection to a node */
@@ -13,6 +15,8 @@ enum {
     REMOTE_READS_AT_ONCE = 4,             /* of a group */
     READING_BYTES_MAX = 256 << 20,        /* of a shard, for one other node */
     SMALL_READ_BYTES = 256 << 10,
+    CURRENT_MS = 250,   /* A follower whose last entry is younger serves every stream. */
+    OUTDATED_SHARE = 8, /* Otherwise it may use up this share of the time that a reader has to reach a tombstone. */
 };
 
 static const struct read_kind *const kinds[READ_KINDS] = {&range_reads, &query_reads, &browse_reads, &retained_reads};
@@ -91,6 +95,21 @@ static bool pass_to_leader(struct served_read *r)
     CHECK(!r->running);
     broker_send_mail(b, leader, end(r));
     return true;
+}
+
+/* The topology decides, because compaction may have been turned on since the replica's last entry. */
+bool read_may_be_outdated(const struct served_read *r, uint64_t stream)
+{
+    const struct host *h = r->host;
+    const struct broker *b = h->broker;
+    struct queue_settings settings;
+    if (h->is_elected) return false;
+    uint64_t wall_ms = b->io->clock_ms(b->io->self), applied_ms = queue_machine_applied_wall_ms(h->queues);
+    if (wall_ms < applied_ms + CURRENT_MS) return false;
+    const struct queue_record *record = topology_queue_by_id(b->params.topology, stream);
+    if (!record || !record->is_log || !policy_queue_arguments(b->params.topology, record, &settings)) return false;
+    int64_t age_ms = settings.compaction.tombstone_ms < 0 ? COMPACTION_TOMBSTONE_MS : settings.compaction.tombstone_ms;
+    return settings.compaction.mode && wall_ms - applied_ms > (uint64_t)age_ms / OUTDATED_SHARE;
 }
 
 void read_failed(struct served_read *r)

@@ -39,6 +39,9 @@ void read_serve(struct served_read *r);
 void read_serve_all(struct list *reads);
 /* Tries again at the next write or tick. */
 void read_wait(struct served_read *r);
+/* Returns true if this replica is a follower that may still have values of a compacted stream whose tombstones the leader
+ * has removed. A reader that got such a value would never learn of its deletion. */
+bool read_may_be_outdated(const struct served_read *r, uint64_t stream);
 /* The disk has failed the read. It goes to the leader if that is another replica, and waits otherwise. */
 void read_failed(struct served_read *r);
 /* Returns whether the connection to the reader's node has room for a reply. */

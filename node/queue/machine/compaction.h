@@ -62,5 +62,7 @@ uint64_t queue_machine_compaction_due(const struct queue_machine *m, uint64_t af
                                       uint64_t *again_ms);
 /* Returns a counter that is local to this replica. It stays 0 while no stream is compacted. */
 uint64_t queue_machine_compaction_changes(const struct queue_machine *m);
+/* Returns the wall time of the last applied entry. The replica knows of no later tombstone or cleaning. */
+uint64_t queue_machine_applied_wall_ms(const struct queue_machine *m);
 
 #endif

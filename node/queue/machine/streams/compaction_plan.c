@@ -121,3 +121,8 @@ uint64_t queue_machine_compaction_changes(const struct queue_machine *m)
 {
     return m->streams->compaction_changes;
 }
+
+uint64_t queue_machine_applied_wall_ms(const struct queue_machine *m)
+{
+    return machine_clock_wall_ms(&m->clock, m->now_ms);
+}
