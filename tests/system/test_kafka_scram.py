@@ -14,10 +14,11 @@ from kafka.protocol.admin import SaslAuthenticateRequest
 
 import kafka_kit
 import kit
-from backup_kit import ctl
+from backup_kit import back_up, ctl, restore_and_resume
 from http_api import Api
 from kafka_kit import kafka_cluster
 from kafka_requests import LOGIN_FAILED, Connection
+from test_partial_backups import PARTIAL, damaged_backup
 
 MECHANISMS = {"SCRAM-SHA-256": "sha256", "SCRAM-SHA-512": "sha512"}
 EVERYTHING = {"configure": ".*", "write": ".*", "read": ".*"}
@@ -127,6 +128,23 @@ def test_credentials() -> None:
         assert works(cluster.kafka, "bob", "third")
         ctl(node, "clear_password", "bob")
         assert not works(cluster.kafka, "bob", "third")
+
+
+@pytest.mark.parametrize("backup", ["whole", "damaged"])
+def test_restore(backup) -> None:
+    """A restore brings back the credentials, and the user who restores a damaged backup keeps its own"""
+    with kafka_cluster() as old, kafka_cluster() as new:
+        os.chdir(new.dir)
+        folder = old.dir / "backup"
+        add_user(Api(old.nodes[0]))
+        if backup == "whole":
+            back_up(old.nodes[0], folder)
+            restore_and_resume(new.nodes[0], folder)
+        else:
+            damaged_backup(old.nodes[0], folder)
+            ctl(new.nodes[0], "restore", folder, "--skip-damaged", code=PARTIAL)
+            new.wait_ready(kit.READY_TIMEOUT)
+        assert works(new.kafka, USER, PASSWORD) and works(new.kafka, "guest", "guest")
 
 
 def test_refusals() -> None:

@@ -13,6 +13,8 @@ from . import backup_gaps, backup_verify
 def repair(call: Call, folder: pathlib.Path, target: pathlib.Path) -> backup_gaps.Json:
     """Returns what the new backup lacks. It has the user who runs the command, who must be able to resume the cluster."""
     user = call.api.find(path_of("users", call.api.username)) if call.api.username else None
+    if user:
+        user["password"] = call.api.password    # The API does not show the user's SCRAM credentials, so warrend derives them again.
     call.api.connection.close()     # The node may close it meanwhile.
     arguments = [f"--repair-backup={folder}", f"--to={target}", *(["--add-user"] if user else [])]
     try:

@@ -9,6 +9,8 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/u64.h"
+#include "node/access/auth/auth.h"
+#include "node/access/auth/scram.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/queue/meta/cut_history.h"
 #include "node/queue/meta/meta_machine.h"
@@ -17,6 +19,7 @@
 #include "replication/cluster/placement.h"
 #include "replication/cluster/replicas.h"
 #include "replication/store/base_folder.h"
+#include "router/members.h"
 #include "router/registry.h"
 
 enum { COPY_SIZE = 1 << 20, SECTOR_SIZE = 4096 };
@@ -108,7 +111,23 @@ static int set_item(struct topology *t, enum registry_kind kind, struct slice vh
     return result.reply_code ? (int)err_set(err, ERR_INVALID, "the user cannot be added: %s", result.text) : 0;
 }
 
-static int add_user(struct topology *t, const json_t *user, struct err *err)
+/* The salt comes from the backup's time and the name, because a repeated repair must write the same bytes. */
+static void add_scram(const struct backup *b, const json_t *user, json_t *value)
+{
+    struct slice password = slice_json(json_object_get(user, "password"));
+    struct buf salt = {0};
+    if (!auth_hash_fits(slice_json(json_object_get(user, "password_hash")),
+                        slice_json(json_object_get(user, "hashing_algorithm")), password))
+        return;
+    buf_put_be64(&salt, b->index.taken_at_ms);
+    buf_put_be64(&salt, hash_slice(slice_json(json_object_get(user, "name"))));
+    json_t *credentials = scram_derive(password, buf_slice(&salt));
+    scram_attach(value, credentials);
+    json_decref(credentials);
+    buf_close(&salt);
+}
+
+static int add_user(const struct backup *b, struct topology *t, const json_t *user, struct err *err)
 {
     struct slice name = slice_json(json_object_get(user, "name"));
     struct slice everything = slice_str("{\"configure\":\".*\",\"read\":\".*\",\"write\":\".*\"}");
@@ -116,6 +135,7 @@ static int add_user(struct topology *t, const json_t *user, struct err *err)
     json_t *value =
         json_pack("{s:O?, s:O?, s:O?}", "hashing_algorithm", json_object_get(user, "hashing_algorithm"),
                   "password_hash", json_object_get(user, "password_hash"), "tags", json_object_get(user, "tags"));
+    if (topology_level(t) >= LEVEL_OF_VERSION_1_1) add_scram(b, user, value);
     char *text = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS);
     int code = set_item(t, REGISTRY_USER, slice_str(""), name, slice_str(text), err);
     free(text);
@@ -140,7 +160,7 @@ static int write_definitions(const struct backup *b, const char *target, const j
     struct manifest m = {0};
     int code = backup_read_manifest(b, 0, &bytes, &m, err);
     if (!code) code = meta_machine_as_machine(meta).ops->restore(meta, m.machine, err);
-    if (!code && user) code = add_user(t, user, err);
+    if (!code && user) code = add_user(b, t, user, err);
     if (!code) {
         meta_machine_cuts(meta)->count = 0;
         meta_machine_encode_without_secret(meta, &state);
