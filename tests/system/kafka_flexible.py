@@ -66,11 +66,21 @@ REQUESTS: dict[str, tuple[int, int, Any, Any]] = {
 }
 
 
+def frame_of(request: str, fields: dict[str, Any]) -> bytes:
+    key, version, schema, _ = REQUESTS[request]
+    return struct.pack(">hhihx", key, version, 0, -1) + encode(schema, fields)
+
+
+def send(client: Connection, request: str, **fields: Any) -> None:
+    """Sends one of REQUESTS without waiting for the response."""
+    frame = frame_of(request, fields)
+    client.socket.sendall(struct.pack(">i", len(frame)) + frame)
+
+
 def ask(client: Connection, request: str, **fields: Any) -> Any:
     """Returns the response to one of REQUESTS as a dict."""
-    key, version, request_schema, response_schema = REQUESTS[request]
-    frame = io.BytesIO(client.exchange(struct.pack(">hhihx", key, version, 0, -1) + encode(request_schema, fields))[9:])
-    response = decode(response_schema, frame)
+    frame = io.BytesIO(client.exchange(frame_of(request, fields))[9:])
+    response = decode(REQUESTS[request][3], frame)
     assert not frame.read(), "bytes after the response"
     return response
 

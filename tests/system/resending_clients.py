@@ -35,6 +35,7 @@ RECONNECT_DELAY = 0.05
 
 class Protocol:
     window, queue_type = 20, "classic"
+    tls = None      # A subclass may set an ssl.SSLContext for AMQP 0-9-1, MQTT, the stream protocol and Kafka.
 
     def __init_subclass__(cls):
         cls.target = cls.__name__.lower()
@@ -47,7 +48,7 @@ class Amqp091(Protocol):
     listener = "amqp"
 
     def __init__(self, port):
-        self.connection, self.last = kit.connect((HOST, port)), 0
+        self.connection, self.last = kit.connect((HOST, port), tls=self.tls), 0
         self.select()
 
     def select(self):
@@ -149,7 +150,7 @@ class Mqtt(Protocol):
     listener, connect = "mqtt", mqtt_client.Connection
 
     def __init__(self, port):
-        self.connection, self.tags = self.connect(HOST, port), {}
+        self.connection, self.tags = self.connect(HOST, port, **({"tls": self.tls} if self.tls else {})), {}
         self.connection.timeout = TIMEOUT
         self.connection.log_in()
 
@@ -173,7 +174,7 @@ class Stream(Protocol):
     listener, queue_type = "stream", "stream"
 
     def __init__(self, port):
-        self.connection = stream_client.Client(HOST, port, TIMEOUT)
+        self.connection = stream_client.Client(HOST, port, TIMEOUT, tls=self.tls)
         self.connection.declare(1, self.target)
 
     def send(self, tag):
@@ -193,7 +194,7 @@ class Kafka(Protocol):
     listener, queue_type, window = "kafka", "stream", 5
 
     def __init__(self, port):
-        self.connection = kafka_requests.Connection(f"{HOST}:{port}")
+        self.connection = kafka_requests.Connection(f"{HOST}:{port}", self.tls)
         self.connection.socket.settimeout(TIMEOUT)
         batch = DefaultRecordBatchBuilder(2, 0, False, -1, -1, -1, 1 << 20)
         batch.append(0, None, None, BODY, [])

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 from kafka.protocol.commit import GroupCoordinatorRequest
 
+import kafka_flexible
 import kafka_kit
 import kit
 import stream_client
@@ -76,6 +77,7 @@ def test_listeners() -> None:
         with Connection(f"127.0.0.1:{outside}1") as client:
             coordinator = client.ask(GroupCoordinatorRequest[0]("group"))
             assert f"{coordinator.host}:{coordinator.port}" in published
+            assert {"{host}:{port}".format(**one) for one in kafka_flexible.ask(client, "DescribeCluster")["brokers"]} == published
         by_name = {f"n{number}.example.com:{secure}{number}" for number in (1, 2, 3)}
         assert brokers_by_name("n1.example.com", f"{secure}1", authority) == by_name
         assert brokers_by_name("kafka.example.com", f"{secure}1", authority) == {f"kafka.example.com:{secure}1"}

@@ -1,7 +1,9 @@
 """A planned stop, a drain and an operator's close answer what was accepted, so clients that resend cause no duplicates."""
 
 import contextlib
+import os
 import signal
+import socket
 import struct
 import urllib.parse
 
@@ -10,16 +12,20 @@ from kafka.protocol.commit import OffsetCommitRequest
 
 import kit
 import cluster as cluster_module
+import kafka_flexible
 import kafka_kit
 import kafka_requests
 import mqtt_codec
 import mqtt_kit
 import places
 import protocol_clients
+import resending_clients
 from backup_kit import ctl
+from certificates import Authority
 from http_api import Api
 from ports import free_base_port
 from resending_clients import PROTOCOLS, Http, Resender
+from test_haproxy import ask_agent
 
 NEVER_MS = 600_000
 SETTINGS = {"graceful_close_timeout_ms": NEVER_MS, "publish_timeout_ms": NEVER_MS, "cluster.node_timeout_ms": NEVER_MS,
@@ -48,13 +54,14 @@ def serving(nodes=3, haproxy=False, **settings):
 class Load:
     """A resending publisher for each protocol."""
 
-    def __init__(self, node, ports):
-        for protocol in PROTOCOLS:
+    def __init__(self, node, ports, protocols=PROTOCOLS):
+        self.protocols = protocols
+        for protocol in protocols:
             with kit.connected(node) as connection:
                 kit.declare(connection, protocol.target, arguments={"x-queue-type": protocol.queue_type})
                 connection.call(1, "queue.bind", queue=protocol.target, exchange="amq.topic", routing_key=protocol.target)
         self.before = self.count(node)
-        self.clients = [Resender(protocol, ports[protocol.listener]) for protocol in PROTOCOLS]
+        self.clients = [Resender(protocol, ports[protocol.listener]) for protocol in protocols]
         for client in self.clients:
             client.start()
         self.wait_for_progress()
@@ -62,7 +69,7 @@ class Load:
     def count(self, node):
         with kit.connected(node) as connection:
             return {protocol: connection.call(1, "queue.declare", queue=protocol.target, passive=True).fields["message_count"]
-                    for protocol in PROTOCOLS}
+                    for protocol in self.protocols}
 
     def wait_for_progress(self):
         for client in self.clients:
@@ -85,6 +92,13 @@ class Load:
 
 def connection_names(node):
     return [one["name"] for one in Api(node).get("/connections") if one["node"] == node.name]
+
+
+def check_as_balancer(node, check):
+    """Returns the status of a health check without a Host header."""
+    with socket.create_connection((node.host, node.http_port)) as connection, connection.makefile("rb") as reply:
+        connection.sendall(f"GET /health/{check} HTTP/1.0\r\n\r\n".encode())
+        return int(reply.readline().split()[1])
 
 
 def test_stop() -> None:
@@ -114,6 +128,60 @@ def test_single_node() -> None:
         kit.terminate(node)
         kit.start(cluster, node)
         load.check_no_duplicates(node)
+
+
+def test_tls() -> None:
+    """Publishers with TLS cause no duplicates in a restart either"""
+    authority = Authority(os.environ["TMPDIR"])
+    certificate, key = authority.issue("server")
+    bases = resending_clients.Amqp091, resending_clients.Mqtt, resending_clients.Stream, resending_clients.Kafka
+    protocols = [type(base.__name__, (base,), {"tls": authority.context()}) for base in bases]
+    ports = {base.listener: free_base_port() for base in bases}
+    settings = {f"{name}.listeners.ssl.1".removeprefix("amqp."): f"127.0.0.1:{port}" for name, port in ports.items()}
+    with serving(1, **settings, **{"ssl_options.certfile": certificate, "ssl_options.keyfile": key}) as cluster:
+        [node] = cluster.nodes
+        load = Load(node, ports, protocols)
+        kit.terminate(node)
+        kit.start(cluster, node)
+        load.check_no_duplicates(node)
+
+
+def test_while_waiting() -> None:
+    """A node that waits for a client leads nothing, and says that it is stopping to all except a load balancer"""
+    agents = free_base_port()
+    with serving(**{"agent.tcp": f"127.0.0.1:{agents // 10}{{node}}"}) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "orders")
+        node = cluster.leader("orders")
+        other = kit.others(cluster, node)[0]
+        join = {"group": "slow", "session": NEVER_MS, "rebalance": NEVER_MS, "type": "consumer",
+                "protocols": [{"name": "range", "metadata": b""}]}
+        with kafka_requests.Connection(f"{other.host}:{other.kafka_port}") as first, \
+                kafka_requests.Connection(f"{node.host}:{node.kafka_port}") as second:
+            assert kafka_flexible.ask(first, "JoinGroup", instance="first", **join)["error"] == 0
+            second.metadata()
+            for _ in range(2):      # The first request waits for the other member, and the second behind it.
+                kafka_flexible.send(second, "JoinGroup", instance="second", **join)
+            node.process.send(signal.SIGTERM)
+            kit.wait_for("the health check fails", lambda: node.get("/health/ready")[0] == 503)
+            kit.wait_for("the leaderships have moved", lambda: all(
+                group["leader"] != node.number for group in other.get_json("/api/cluster/groups")))
+            assert node.get("/health/serving")[0] == node.get("/api/health/checks/is-in-service")[0] == 503
+            assert node.get_json("/api/this-node")["state"] == "stopping"
+            kit.wait_for("a balancer's check succeeds", lambda: check_as_balancer(node, "ready") == 200)
+            assert kit.wait_for("the agent replies", lambda: ask_agent(agents + node.number)) == "up 0%\n"
+            kit.kill(node)
+
+
+def test_connections_that_stay() -> None:
+    """A balancer's check closes its connections neither after suspend_listeners, nor in a drain if it checks /health/serving"""
+    with serving(2) as cluster:
+        for node, action, checks in zip(cluster.nodes, (["drain", "--force"], ["suspend_listeners"]), (["ready", "serving"], ["ready"])):
+            with kit.connected(node) as connection:
+                kit.wait_for("the node is ready", lambda: all(check_as_balancer(node, check) == 200 for check in checks))
+                ctl(node, *action)
+                kit.wait_for("the check fails", lambda: [check_as_balancer(node, check) for check in checks][0] == 503)
+                kit.declare(connection, "orders")
 
 
 def test_haproxy() -> None:

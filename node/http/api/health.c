@@ -7,9 +7,10 @@
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/shards.h"
-#include "node/runtime/shard/balancers.h"
 #include "node/http/stats/stats.h"
+#include "node/runtime/shard/balancers.h"
 #include "node/runtime/shard/copied_data.h"
+#include "node/runtime/shard/link_hold.h"
 #include "node/runtime/shard/redundancy.h"
 #include "router/members.h"
 #include "router/registry.h"
@@ -157,6 +158,11 @@ static void note_ready(struct shard *s, void *arg)
     balancers_note_ready(s, ((const struct balancer_check *)arg)->host);
 }
 
+static void note_serving(struct shard *s, void *arg)
+{
+    balancers_note_serving(s, ((const struct balancer_check *)arg)->host);
+}
+
 static void release(struct shard *s, void *arg)
 {
     struct balancer_check *check = arg;
@@ -171,7 +177,8 @@ static const char *tell_balancer(struct request *r, const struct health *health,
     if (!this_node_is_checked_by_balancer(r)) return reason;
     struct balancer_check check = {.host = (const char *)request_actor(r).address.data};
     if (!reason) each_shard(r->http, note_ready, &check);
-    if (!reason || !(health->drains || node_suspended_any(r->http->params.node))) return reason;
+    /* stop_app holds the links, and is about to close the connections. A mere suspension promises to keep them. */
+    if (!reason || !(health->drains || node_holds_links_any(r->http->params.node))) return reason;
     for (unsigned i = 0; i < POLLS; i++) {
         check.is_released = true;
         each_shard(r->http, release, &check);
@@ -192,13 +199,16 @@ void api_health_get(struct request *r, struct answer *a)
         say(a, NULL);
         return;
     }
-    if (node_stopping_any(h->params.node)) {
+    if (node_stopping_any(h->params.node) &&
+        !(node_closes_clients_any(h->params.node) && this_node_is_checked_by_balancer(r))) {
         say(a, "this node is shutting down");
         return;
     }
     each_shard(h, look, &health);
     a->has_timeline = true;
     a->timeline = health.timeline;
+    if (slice_is(check, "serving") && this_node_is_checked_by_balancer(r))
+        each_shard(h, note_serving, &(struct balancer_check){.host = (const char *)request_actor(r).address.data});
     if (slice_is(check, "ready")) say_for_clients(a, &health, tell_balancer(r, &health, not_ready(h, &health, text)));
     else if (slice_is(check, "serving")) say_for_clients(a, &health, not_serving(h, &health, text));
     else if (slice_is(check, "member")) say(a, not_ready(h, &health, text));

@@ -171,8 +171,8 @@ void api_listeners_act(struct request *r, struct answer *a)
     struct err err;
     struct node *n = r->http->params.node;
     if (slice_is(r->captures[0], "suspend")) {
+        if (request_flag(r, "stop_links")) node_hold_links_any(n); /* First, because /health/ready depends on it. */
         node_suspend(n);
-        if (request_flag(r, "stop_links")) node_hold_links_any(n);
     } else if (!slice_is(r->captures[0], "resume")) {
         answer_not_found(a);
         return;

@@ -167,6 +167,8 @@ struct group_testimony; /* node/cluster/control/recreation_check.h */
 void engine_testify(const struct engine *e, uint32_t group, struct group_testimony *testimony);
 
 /* --- stopping --- */
+/* Precedes engine_stop() while clients are still served: from now on, only engine_hands_over() moves leaderships. */
+void engine_resign(struct engine *e);
 void engine_stop(struct engine *e);       /* leaderships go to others; no replica is opened any more */
 bool engine_hands_over(struct engine *e); /* still leads something; asks others to take it, now and then; also while the
                                              log waits for room */

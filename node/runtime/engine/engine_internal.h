@@ -111,7 +111,7 @@ struct engine {
     struct engine_params params;
     const struct engine_io *io;
     uint64_t now_ms; /* monotonic */
-    bool stopping;
+    bool resigns, stopping; /* See engine_resign() and engine_stop(). */
 
     struct topology *topology;
     struct broker *broker;

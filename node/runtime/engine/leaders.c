@@ -162,7 +162,7 @@ void leaders_second(struct engine *e)
 {
     struct leader_preference preference;
     uint32_t moves = 0;
-    if (e->stopping) return;
+    if (e->resigns) return;
     broker_record_leader_preference(e->broker);
     broker_leader_preference(e->broker, &preference);
     for (uint32_t group = 0; group < e->params.placement->group_count; group++) {

@@ -285,17 +285,23 @@ uint64_t engine_look_at_clock(struct engine *e)
 
 /* --- others lead --- */
 
+void engine_resign(struct engine *e)
+{
+    if (!e->resigns) e->lead_check_at_ms = 0;
+    e->resigns = true;
+}
+
 void engine_stop(struct engine *e)
 {
+    engine_resign(e);
     e->stopping = true;
     standby_stop(e->standby);
-    e->lead_check_at_ms = 0;
 }
 
 bool engine_hands_over(struct engine *e)
 {
     bool transfer = e->now_ms >= e->lead_check_at_ms, leads = false;
-    if (transfer) e->lead_check_at_ms = e->now_ms + (e->stopping ? HAND_OVER_MS : STUCK_MS);
+    if (transfer) e->lead_check_at_ms = e->now_ms + (e->resigns ? HAND_OVER_MS : STUCK_MS);
     for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
         if (!e->groups[g].group || broker_leader(e->broker, g) != e->params.node) continue;
         struct group_status status;

@@ -28,7 +28,7 @@ static void describe(struct node *n, char line[AGENT_LINE_MAX])
     const struct node_settings *settings = node_settings(n);
     struct broker *b = shard_broker(node_shard(n, 0));
     if (node_stopping_any(n)) {
-        snprintf(line, AGENT_LINE_MAX, "stopped#shutting down\n");
+        snprintf(line, AGENT_LINE_MAX, node_closes_clients_any(n) ? "up 0%%\n" : "stopped#shutting down\n");
         return;
     }
     if (settings->witness) {

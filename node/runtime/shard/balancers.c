@@ -24,7 +24,7 @@ static size_t find(const struct shard *s, uint64_t source)
     return at;
 }
 
-void balancers_note_ready(struct shard *s, const char *host)
+static struct balancer *note_check(struct shard *s, const char *host)
 {
     struct balancer *items = s->balancers.items;
     uint64_t source = source_of_host(slice_str(host));
@@ -33,8 +33,22 @@ void balancers_note_ready(struct shard *s, const char *host)
         at = 0;
         for (size_t i = 1; i < BALANCERS_MAX; i++)
             if (items[i].checked_ms < items[at].checked_ms) at = i;
+        items[at] = (struct balancer){.source = source};
     }
-    items[at] = (struct balancer){.source = source, .checked_ms = shard_now_ms(s)};
+    items[at].checked_ms = shard_now_ms(s);
+    return &items[at];
+}
+
+void balancers_note_ready(struct shard *s, const char *host)
+{
+    struct balancer *b = note_check(s, host);
+    b->was_ready = true;
+    b->closes_until_ms = b->holds_until_ms = 0;
+}
+
+void balancers_note_serving(struct shard *s, const char *host)
+{
+    note_check(s, host)->keeps_until_ms = shard_now_ms(s) + BALANCER_KEEPS_MS;
 }
 
 bool balancers_release(struct shard *s, const char *host)
@@ -44,6 +58,8 @@ bool balancers_release(struct shard *s, const char *host)
     struct balancer *b = &s->balancers.items[at];
     uint64_t now_ms = engine_look_at_clock(s->engine);
     b->checked_ms = now_ms;
+    if (now_ms < b->keeps_until_ms && !b->closes_until_ms) b->was_ready = false;
+    if (!b->was_ready) return true;
     if (!b->closes_until_ms) {
         b->closes_until_ms = now_ms + s->settings->graceful_close_timeout_ms;
         connections_close_gracefully(s, b->source, "CONNECTION_FORCED - Node was put into maintenance mode",

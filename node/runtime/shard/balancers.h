@@ -1,6 +1,9 @@
 /* Load balancers that check /health/ready. HAProxy cuts a node's connections when that check fails, and the confirms on
- * their way are lost. Before a drained or suspended node says so, it therefore closes the balancer's connections
- * gracefully. It leaves the new ones unread until the balancer has noticed.
+ * their way are lost. Before a drained node says so, it therefore closes the balancer's connections gracefully. It leaves
+ * the new ones unread until the balancer has noticed.
+ *
+ * A balancer that also checks /health/serving keeps its clients on a drained node. It uses /health/ready only for the
+ * management port, so its connections stay open.
  *
  * Thread: the shard's, which embeds a zeroed struct balancers. A host is an IP address without brackets. */
 #ifndef WARREN_NODE_SHARD_BALANCERS_H
@@ -12,8 +15,9 @@
 struct shard;
 
 enum {
-    BALANCERS_MAX = 16,       /* Beyond this number, the one that has not checked for the longest time is forgotten. */
-    BALANCER_NOTICE_MS = 2000 /* How long new connections wait after the first failed check. */
+    BALANCERS_MAX = 16,        /* Beyond this number, the one that has not checked for the longest time is forgotten. */
+    BALANCER_NOTICE_MS = 2000, /* How long new connections wait after the first failed check. */
+    BALANCER_KEEPS_MS = 60000  /* How long a check of /health/serving is remembered. */
 };
 
 struct balancers {
@@ -22,6 +26,8 @@ struct balancers {
         uint64_t checked_ms;
         uint64_t closes_until_ms; /* 0: it has last been told that the node is ready. */
         uint64_t holds_until_ms;  /* 0: its connections are still being closed. */
+        uint64_t keeps_until_ms;  /* Until then, it counts as one that checks /health/serving. */
+        bool was_ready;           /* It has been told that the node is ready, so it may have connections to cut. */
     } items[BALANCERS_MAX];
 };
 
@@ -30,6 +36,9 @@ uint64_t balancers_source_of(const char *peer);
 
 /* Notes that the balancer has been told that the node is ready. */
 void balancers_note_ready(struct shard *s, const char *host);
+
+/* Notes that the balancer checks /health/serving. */
+void balancers_note_serving(struct shard *s, const char *host);
 
 /* Closes the balancer's connections if it takes the node for ready. Returns true if it may now be told otherwise. Until
  * then, call it again; that takes at most graceful_close_timeout_ms. */

@@ -496,7 +496,7 @@ static void close_socket(struct connection *c)
     client_memory_close(&c->memory);
     note_end(c);
     if (awaits_client) net_socket_close_after_peer(c->socket, &c->shard->linger);
-    else if (c->graceful.is_awaited) net_socket_close_lingering(c->socket, &c->shard->awaited);
+    else if (c->graceful.has_confirms) net_socket_close_lingering(c->socket, &c->shard->awaited);
     else net_socket_close_lingering(c->socket, c->hidden ? NULL : &c->shard->linger);
 }
 
@@ -764,7 +764,7 @@ bool connections_are_awaited(const struct shard *s, uint64_t source)
 {
     LIST_FOR(&s->connections, link) {
         const struct connection *c = LIST_ITEM(link, struct connection, link);
-        if (c->graceful.is_awaited && (!source || c->source == source)) return true;
+        if (graceful_close_is_awaited(&c->graceful, c->session) && (!source || c->source == source)) return true;
     }
     return s->awaited.count > 0;
 }

@@ -3,10 +3,10 @@
 #include "base/mem.h"
 #include "node/protocols/common/connection/conn.h"
 
-static bool has_unwritten_confirms(struct session *session)
+/* Other clients cause no duplicates if they miss a reply. They are often asleep, and would only delay the close. */
+static bool has_published(struct session *session)
 {
     struct session_info info;
-    if (!conn_output_size(conn_of(session))) return false;
     session_info(session, &info);
     return info.stats.publish > 0;
 }
@@ -17,24 +17,27 @@ void graceful_close_begin(struct graceful_close *g, struct net_socket *socket, s
     const struct conn *conn = conn_of(session);
     if (g->until_ms) return;
     size_t unread = conn->phase == CONN_RUNNING && !conn->blocked ? net_socket_unread_bytes(socket) : 0;
+    bool has_output = conn_output_size(conn) > 0;
     /* What is read last needs time for its commit. */
     uint64_t reading_ms = until_ms > now_ms ? (until_ms - now_ms) / 2 : 0;
     *g = (struct graceful_close){.reason = mem_strdup(reason),
                                  .input_end = net_socket_bytes_in(socket) + unread,
                                  .reads_until_ms = now_ms + reading_ms,
                                  .until_ms = until_ms,
-                                 .is_awaited = unread || conn_owes_replies(conn) || has_unwritten_confirms(session)};
+                                 .quiet_end = has_output ? UINT64_MAX : conn_output_end(conn),
+                                 .has_requests = unread || conn_owes_replies(conn) || (has_output && has_published(session))};
 }
 
 /* A close discards the deliveries that have not been written, and the replies behind them. */
-static bool has_replied(struct graceful_close *g, const struct conn *conn)
+static bool has_replied(struct graceful_close *g, struct session *session)
 {
+    const struct conn *conn = conn_of(session);
     if (!g->pauses_input || conn_owes_replies(conn)) {
         g->replies_end = 0;
         return false;
     }
     if (!g->replies_end) g->replies_end = conn_output_end(conn);
-    return conn->front_end >= g->replies_end + conn->front.size;
+    return conn->front_end >= g->replies_end + conn->front.size || !has_published(session);
 }
 
 enum graceful_close_result graceful_close_continue(struct graceful_close *g, struct net_socket *socket,
@@ -44,11 +47,19 @@ enum graceful_close_result graceful_close_continue(struct graceful_close *g, str
     CHECK(g->reason);
     g->pauses_input |= net_socket_bytes_in(socket) >= g->input_end || conn->blocked || now_ms >= g->reads_until_ms;
     if (conn->phase == CONN_RUNNING) session_turn_end(session, now_ms); /* It may hold back confirms. */
-    bool is_done = conn->phase != CONN_RUNNING || !g->is_awaited || has_replied(g, conn);
+    bool is_done = conn->phase != CONN_RUNNING || !g->has_requests || has_replied(g, session);
     if (!is_done && now_ms < g->until_ms) return GRACEFUL_CLOSE_WAITS;
+    /* A publisher that is still writing a message may not have read its earlier confirms. */
+    bool may_have_replies = conn_output_end(conn) != g->quiet_end || conn_unfinished_bytes(conn);
+    g->has_confirms = g->has_requests && may_have_replies && has_published(session);
     session_close(session, 320, g->reason, now_ms);
     graceful_close_end(g);
     return is_done ? GRACEFUL_CLOSE_DONE : GRACEFUL_CLOSE_TIMED_OUT;
+}
+
+bool graceful_close_is_awaited(const struct graceful_close *g, const struct session *session)
+{
+    return g->has_confirms || (g->has_requests && conn_of(session)->phase <= CONN_LEAVING);
 }
 
 void graceful_close_end(struct graceful_close *g)

@@ -17,7 +17,9 @@ struct graceful_close {
     uint64_t replies_end;   /* The position in the output that follows the last reply; 0: not known yet. */
     uint64_t until_ms;      /* The session is closed then in any case. 0: it has not begun. */
     bool pauses_input;      /* The connection must not read its socket. */
-    bool is_awaited;        /* The client had requests under way, so it must get the time to read their replies. */
+    uint64_t quiet_end;     /* The output has this end as long as the client gets nothing; UINT64_MAX: it has had output. */
+    bool has_requests;      /* The client had requests under way, or may have had. */
+    bool has_confirms;      /* It is a publisher that has been sent replies, so it must get the time to read them. */
 };
 
 enum graceful_close_result {
@@ -33,6 +35,9 @@ void graceful_close_begin(struct graceful_close *g, struct net_socket *socket, s
 /* Call it after each of the connection's turns while `reason` is set, and at `until_ms`. It may change `pauses_input`. */
 enum graceful_close_result graceful_close_continue(struct graceful_close *g, struct net_socket *socket,
                                                    struct session *session, uint64_t now_ms);
+
+/* Returns true until the session has dealt with the client's requests, and beyond that if it `has_confirms`. */
+bool graceful_close_is_awaited(const struct graceful_close *g, const struct session *session);
 
 /* Frees the reason, and ends the close if it is under way. */
 void graceful_close_end(struct graceful_close *g);

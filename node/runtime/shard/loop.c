@@ -11,7 +11,7 @@ static uint64_t next_deadline(struct shard *s)
     if (!list_empty(&s->paused) && s->resume_at_ms < at) at = s->resume_at_ms;
     if (!list_empty(&s->timed) && s->timed_at_ms < at) at = s->timed_at_ms;
     if (s->id == 0 && s->alarm_at_ms < at) at = s->alarm_at_ms;
-    if (s->phase != SHARD_RUNNING && now + PHASE_LOOK_MS < at) at = now + PHASE_LOOK_MS;
+    if ((s->phase != SHARD_RUNNING || s->refuses_clients) && now + PHASE_LOOK_MS < at) at = now + PHASE_LOOK_MS;
     return at;
 }
 

@@ -40,6 +40,7 @@ struct node {
     atomic_uint epoch;
     pthread_mutex_t epoch_lock; /* for writing its file */
     atomic_bool stopping;
+    atomic_bool closes_clients; /* from node_close_clients() until node_stop() */
     atomic_bool serving; /* its copy of the topology is one that others wait for */
     atomic_bool removed;
     uint64_t exit_at_ms;   /* shard 0's: when a removed node exits at the latest; 0: no exit is pending */
@@ -273,7 +274,14 @@ static void close_clients(struct shard *s, void *node)
 
 void node_close_clients(struct node *n)
 {
+    atomic_store(&n->closes_clients, true);
+    atomic_store(&n->stopping, true);
     for (uint16_t i = 0; i < n->settings.shard_count; i++) shard_call_any(n->shards[i], close_clients, n);
+}
+
+bool node_closes_clients_any(const struct node *n)
+{
+    return atomic_load(&((struct node *)n)->closes_clients);
 }
 
 static void ask_if_awaiting(struct shard *s, void *awaits)
@@ -292,6 +300,7 @@ bool node_awaits_clients(struct node *n)
 void node_stop(struct node *n)
 {
     atomic_store(&n->stopping, true);
+    atomic_store(&n->closes_clients, false);
     shard_call_any(n->shards[0], close_listeners, n);
     shard_call_any(n->shards[0], close_link_listener, n);
     for (uint16_t i = 0; i < n->settings.shard_count; i++) shard_stop_any(n->shards[i]);

@@ -24,9 +24,10 @@ struct node_listeners {
 int node_open(struct node **out, struct node_settings *settings, const struct node_listeners *listeners,
               struct err *err);
 int node_start(struct node *n, struct err *err); /* threads run, listeners accept */
-/* The first step of a planned stop: closes the listeners, and begins shard_close_clients(). Health checks still succeed,
- * because a load balancer would otherwise cut the connections. */
+/* The first step of a planned stop: closes the listeners, and begins shard_close_clients(). */
 void node_close_clients(struct node *n);
+/* Returns true from then until node_stop(). A load balancer that learned of the stop would cut the connections too early. */
+bool node_closes_clients_any(const struct node *n);
 /* Returns true while shard_awaits_clients() does for any shard. */
 bool node_awaits_clients(struct node *n);
 void node_stop(struct node *n); /* planned: hands over, closes clients, syncs; returns when all is done */

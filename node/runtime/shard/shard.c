@@ -135,6 +135,8 @@ static const char shutdown_reason[] = "CONNECTION_FORCED - broker forced connect
 void shard_close_clients(struct shard *s)
 {
     s->refuses_clients = true;
+    engine_resign(s->engine); /* Kafka's clients are sent to the leaders, and can no longer connect to this node. */
+    turn_soon(s);
     s->awaited.count_max = SIZE_MAX; /* No new client needs their descriptors. */
     connections_close_gracefully(s, 0, shutdown_reason,
                                  engine_look_at_clock(s->engine) + s->settings->graceful_close_timeout_ms);
@@ -202,6 +204,8 @@ void shard_phase_turn(struct shard *s)
     bool late = shard_now_ms(s) >= s->phase_until_ms;
     switch (s->phase) {
     case SHARD_RUNNING:
+        if (s->refuses_clients) engine_hands_over(s->engine);
+        return;
     case SHARD_CLOSED:
         return;
     case SHARD_HANDING_OVER:

@@ -217,7 +217,7 @@ void connections_tick(struct shard *s);
 void connections_close_all(struct shard *s, const char *why);
 /* Closes the clients that come from a source of balancers.h, or all if that is 0, as graceful_close.h describes. */
 void connections_close_gracefully(struct shard *s, uint64_t source, const char *why, uint64_t until_ms);
-/* Returns true until those of them that had requests under way have closed their sockets too. */
+/* Returns true until their requests are answered, and the publishers that got replies have closed their sockets too. */
 bool connections_are_awaited(const struct shard *s, uint64_t source);
 /* What all have done since the start, those that are gone, too. */
 void connections_sum(const struct shard *s, struct session_stats *stats, struct shard_traffic *traffic);
