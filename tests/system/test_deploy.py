@@ -317,8 +317,11 @@ def test_a_backup_has_the_data_or_fails():
 
         step('mkdir disk conf.d; ln -s disk data; echo "data_dir = $data" >warren.conf; touch "$membership"')
         refused("save $PWD/backup", "no node's data")
-        done = step("touch disk/identity; seq 100000 >disk/wal1; save $PWD/backup; rm disk/identity; touch disk/wal2; restore $PWD/backup")
+        done = step("touch disk/identity; seq 100000 >disk/wal1; truncate -s 50M disk/wal1; ln disk/wal1 disk/wal1-link; "
+                    "save $PWD/backup; rm disk/identity; touch disk/wal2; restore $PWD/backup")
         assert done.returncode == 0, done.stderr
-        assert sorted(os.listdir(f"{folder}/disk")) == ["aside-1", "identity", "wal1"], "the restored files"
+        assert sorted(os.listdir(f"{folder}/disk")) == ["aside-1", "identity", "wal1", "wal1-link"], "the restored files"
+        restored = os.stat(f"{folder}/disk/wal1")
+        assert restored.st_nlink == 2 and restored.st_blocks * 512 < restored.st_size // 2, "the restored hard links and holes"
         refused("truncate -s 100000 backup/warren.tar; has_copy $PWD/backup", "is incomplete")
         refused("echo 'data_dir = /elsewhere' >conf.d/settings.conf; save $PWD/other", "data_dir is /elsewhere")

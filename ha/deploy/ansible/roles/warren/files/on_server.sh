@@ -286,7 +286,7 @@ save() {
     has_no_copy "$1"
     if change "back up $data to $1/warren.tar"; then
         mkdir -p "$1"
-        (umask 077 && tar -C / --dereference --exclude="${data#/}/aside-*" --exclude="${data#/}/damaged-*" \
+        (umask 077 && tar -C / --dereference --sparse --exclude="${data#/}/aside-*" --exclude="${data#/}/damaged-*" \
             -cf "$1/warren.tar.part" "${data#/}" "${membership#/}")
         mv "$1/warren.tar.part" "$1/warren.tar"
     fi
