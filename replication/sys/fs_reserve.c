@@ -52,6 +52,18 @@ void fs_reserve_close(struct fs_reserve *r)
     mem_free(r);
 }
 
+/* An allocation that stops halfway would take the last free space, and leave a hole where release() cuts the file. */
+void fs_reserve_fill_holes(struct fs_reserve *r)
+{
+    struct file *file;
+    uint64_t free_bytes = 0;
+    r->fs->free_bytes(r->fs, r->directory, &free_bytes, NULL);
+    if (!r->bytes || free_bytes <= r->bytes) return;
+    if (r->fs->open(r->fs, (const char *)r->path.data, 0, &file, NULL)) return;
+    r->fs->allocate(file, r->bytes, NULL);
+    r->fs->close(file);
+}
+
 uint64_t fs_reserve_bytes(const struct fs_reserve *r)
 {
     return r->bytes;

@@ -15,6 +15,8 @@ struct fs_reserve;
 /* Takes over the file `reserve` in `directory`, if it exists. The file stays after the close. */
 struct fs_reserve *fs_reserve_open(struct fs *fs, const char *directory);
 void fs_reserve_close(struct fs_reserve *r);
+/* Gives the file its blocks again if there is space. A sparse copy of the directory keeps only its size. */
+void fs_reserve_fill_holes(struct fs_reserve *r);
 
 uint64_t fs_reserve_bytes(const struct fs_reserve *r);
 /* Returns whether a write has drawn on the reserve since the last call. */

@@ -1,11 +1,19 @@
 """Large messages of one queue or stream stay in the files of the write-ahead log, instead of being written again."""
 
+import base64
 import hashlib
+import json
+import os
+import re
+import shutil
+import subprocess
 
 import kit
 from test_damaged_files import STREAM, damage, damaged_files, read_all
+from test_disk import flip_bit
 
 SETTINGS = {"cluster.groups": 1, "shards": 1, "wal.file_size": "8MiB", "wal.size": "32MiB", "checkpoint.log_bytes": "8MiB"}
+MANY_LINKS = {**SETTINGS, "wal.file_size": "32MiB", "wal.size": "64MiB"}
 LINKS = "groups/*/*.????????-????????????????"
 MIB = 1 << 20
 
@@ -67,3 +75,69 @@ def test_damaged_link_is_repaired_and_sent_to_a_lagging_replica():
         kit.wait_for("the follower has caught up", lambda: kit.has_all(away, "stream"))
         kit.terminate(other)
         assert read_all(away, "stream", len(bodies)) == bodies, "the follower's messages are not those that were sent"
+
+
+def fill_with_many_links(node):
+    """Returns the messages of a stream whose segments share a file of the log."""
+    bodies = bodies_for(0, 28, MIB // 2) * 2
+    with kit.connected(node) as connection:
+        kit.declare(connection, "stream", arguments={**STREAM, "x-stream-max-segment-size-bytes": 6 * MIB})
+        kit.publish(connection, "stream", bodies, window=8)
+    return bodies
+
+
+def used_bytes(folder):
+    """Counts each file once, however many names it has."""
+    return sum({path.stat().st_ino: path.stat().st_blocks * 512 for path in folder.rglob("*")}.values())
+
+
+def test_copy_without_hard_links():
+    """A node runs on a copy that has lost the hard links and has holes for zeros, and allocates its reserve again"""
+    with kit.cluster(nodes=1, settings={**MANY_LINKS, "disk_free_limit.absolute": "6MiB"}) as cluster:
+        node = cluster.nodes[0]
+        data, original = node.dir / "data", node.dir / "original"
+        bodies = fill_with_many_links(node)
+        kit.wait_for("links", lambda: len(links(node)) > 2)
+        kit.wait_for("the reserve", lambda: any(path.stat().st_size > MIB for path in data.glob("reserve")))
+        kit.terminate(node)
+        data.rename(original)
+        subprocess.run(["cp", "-r", "--sparse=always", original, data], check=True)
+        shutil.rmtree(original)
+        kit.start(cluster, node)
+        assert read_all(node, "stream", len(bodies)) == bodies, "the messages are not those that were sent"
+        kit.terminate(node)
+        reserve = (data / "reserve").stat()
+        assert reserve.st_blocks * 512 >= reserve.st_size > 0, "the reserve has holes"
+
+
+def test_export_copies_borrowed_messages_once():
+    """--export-replica needs no more temporary space than the messages take"""
+    with kit.cluster(nodes=1, settings=MANY_LINKS) as cluster:
+        node, scratch = cluster.nodes[0], cluster.dir / "scratch"
+        bodies = fill_with_many_links(node)
+        kit.wait_for("links", lambda: len(links(node)) > 2)
+        kit.terminate(node)
+        scratch.mkdir()
+        with subprocess.Popen([kit.binary(), "--export-replica", links(node)[0].parent], stdout=subprocess.PIPE,
+                              env={**os.environ, "TMPDIR": str(scratch)}) as export:
+            lines = [export.stdout.readline()]     # The copy is complete, and the export waits for its reader.
+            used = sum(path.stat().st_size for path in scratch.glob("*/*"))
+            lines += export.stdout.readlines()
+        assert export.returncode == 0
+        exported = [base64.b64decode(item["body_base64"]) for item in map(json.loads, lines) if "body_base64" in item]
+        assert exported == bodies, "the exported messages"
+        assert 0 < used < sum(map(len, bodies)) + 4 * MIB, "the size of the copy"
+
+
+def test_rejoin_counts_a_borrowed_file_once():
+    """A node with a damaged log asks for as much free space as its data takes"""
+    with kit.cluster(settings=MANY_LINKS) as cluster:
+        limit_mib = 1 << 29
+        fill_with_many_links(cluster.nodes[0])
+        node = kit.wait_for("links", lambda: next((one for one in cluster.nodes if len(links(one)) > 2), None))
+        kit.terminate(node)
+        flip_bit(min(node.dir.glob("data/shard-0/log/*.wal")), 20)
+        cluster.settings["disk_free_limit.absolute"] = limit_mib * MIB
+        node.start()
+        needed = kit.wait_for("the refusal", lambda: re.search(r"needs (\d+) MiB of free disk space", kit.read_log(node)))
+        assert int(needed[1]) - limit_mib <= used_bytes(node.dir / "data") // MIB + 1, "the space that the node asks for"

@@ -73,6 +73,7 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     if (code) err_wrap(err, "data_dir");
     enum { START_BYTES = 64 << 10 }; /* for the small files that are written before the shards open */
     n->disk_reserve = fs_reserve_open(fs_posix(), settings->data_dir);
+    fs_reserve_fill_holes(n->disk_reserve);
     fs_reserve_release(n->disk_reserve, START_BYTES);
     if (!code) code = identity_check(&n->settings, err);
     if (!code && n->settings.witness && n->settings.placement.node_count == 1)

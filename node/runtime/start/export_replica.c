@@ -22,6 +22,7 @@
 #include "replication/cluster/inline_executor.h"
 #include "replication/cluster/layout.h"
 #include "replication/cluster/replicas.h"
+#include "replication/store/mapped_fs.h"
 
 /* Abandoned folders are found by their name, so it must not be one that a user would choose for exports. */
 #define SCRATCH_PREFIX "warren-export-encrypted-scratch-"
@@ -228,14 +229,14 @@ static int create_scratch(struct exporting *x, struct err *err)
     return 0;
 }
 
-static int copy_bytes(struct fs *fs, struct file *from, const char *to_path, struct err *err)
+static int copy_bytes(struct fs *source, struct file *from, struct fs *fs, const char *to_path, struct err *err)
 {
     struct file *to;
     int code = fs->open(fs, to_path, FS_CREATE, &to, err);
     if (code) return code;
     uint8_t *block = mem_alloc(COPY_SIZE);
     for (size_t at = 0, got = COPY_SIZE; !code && got == COPY_SIZE; at += got) {
-        code = fs->pread(from, block, COPY_SIZE, at, &got, err);
+        code = source->pread(from, block, COPY_SIZE, at, &got, err);
         if (!code && got) code = fs->pwritev(to, &(struct iovec){block, got}, 1, at, err);
     }
     mem_free(block);
@@ -243,10 +244,12 @@ static int copy_bytes(struct fs *fs, struct file *from, const char *to_path, str
     return code;
 }
 
+/* A segment is copied with the bytes that it borrows, because each of its links is a whole file of the write-ahead log. */
 static void copy_file(void *arg, const char *name)
 {
     struct exporting *x = arg;
-    struct fs *fs = &x->work.fs;
+    struct mapped_fs mapped;
+    struct fs *fs = &mapped.fs;
     char from[PATH_SIZE];
     char to[PATH_SIZE];
     struct stat status;
@@ -254,8 +257,11 @@ static void copy_file(void *arg, const char *name)
     snprintf(from, sizeof from, "%s/%s", x->queues.folder, name);
     snprintf(to, sizeof to, "%s/%s", x->scratch, name);
     if (x->failure.code || (!stat(from, &status) && !S_ISREG(status.st_mode))) return;
+    if (side_name_parse(name, &(struct side_name){0})) return;
+    mapped_fs_init(&mapped, fs_posix());
     if (fs->open(fs, from, FS_READ_ONLY, &file, &x->failure)) return;
-    if (copy_bytes(fs, file, to, &x->failure)) err_wrap(&x->failure, "copy %s to %s in TMPDIR", from, x->scratch);
+    if (copy_bytes(fs, file, &x->work.fs, to, &x->failure))
+        err_wrap(&x->failure, "copy %s to %s in TMPDIR", from, x->scratch);
     fs->close(file);
 }
 

@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/hex.h"
+#include "base/map.h"
 #include "base/mem.h"
 #include "replication/sys/checked_file.h"
 
@@ -151,15 +152,24 @@ unsigned damaged_count_recent(const char *data_dir, unsigned within_s)
     return count;
 }
 
+/* Segments that borrow from the write-ahead log have many names for each of its files. */
+static bool is_first_name(struct map_u64 *inodes, const struct stat *file)
+{
+    return file->st_nlink == 1 || !map_u64_set(inodes, file->st_ino, inodes);
+}
+
 uint64_t node_data_bytes(const char *data_dir)
 {
     uint64_t bytes = 0;
+    struct map_u64 inodes = {0};
     FTS *walk = fts_open((char *[]){(char *)data_dir, NULL}, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
     if (!walk) return 0;
     for (FTSENT *entry; (entry = fts_read(walk));) {
         if (entry->fts_level == 1 && !is_node_data(entry->fts_name)) fts_set(walk, entry, FTS_SKIP);
-        else if (entry->fts_info == FTS_F) bytes += (uint64_t)entry->fts_statp->st_blocks * S_BLKSIZE;
+        else if (entry->fts_info == FTS_F && is_first_name(&inodes, entry->fts_statp))
+            bytes += (uint64_t)entry->fts_statp->st_blocks * S_BLKSIZE;
     }
+    map_u64_close(&inodes);
     fts_close(walk);
     return bytes;
 }
