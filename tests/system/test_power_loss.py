@@ -1,0 +1,103 @@
+"""The power-loss drill: all nodes lose whatever they have not synced, while a backlog of large messages grows."""
+
+import contextlib
+import itertools
+import random
+
+import pytest
+
+import kit
+import power
+from backup_kit import ctl
+from test_damaged_files import STREAM
+from test_write_once import MIB, SETTINGS, bodies_for, links
+
+REPAIRS = ("file_damaged", "file_corrected", "replica rebuilding", "data_moved_aside")    # Peers would hide a node's loss.
+WINDOW, END = 8, b"end"
+
+
+def inodes(paths):
+    found = set()
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError):
+            found.add(path.stat().st_ino)
+    return found
+
+
+def kept_only_by_links(node):
+    """Returns the inodes of the borrowed files that the write-ahead log has dropped."""
+    return inodes(links(node)) - inodes(node.dir.glob("data/shard-*/log/*.wal"))
+
+
+def publish_and_cut(cluster, kind, bodies, extra_count):
+    """Cuts the power with publishes in flight, once every node depends on a new link. Returns the confirmed messages."""
+    before = {node: inodes(links(node)) for node in cluster.nodes}
+    connection = kit.connect(cluster.nodes[0])
+    publisher = kit.Publisher(connection)
+
+    def send(count):
+        for body in itertools.islice(bodies, count):
+            publisher.send(kind, body)
+            publisher.settle(WINDOW, kit.PATIENCE * kit.busyness())
+
+    kit.wait_for("every node has borrowed a file that its log has dropped",
+                 lambda: send(WINDOW) or all(kept_only_by_links(node) - before[node] for node in cluster.nodes), interval=0)
+    send(extra_count)
+    power.cut(*cluster.nodes)
+    with contextlib.suppress(*kit.LOSSES):
+        connection.close()
+    return publisher.confirmed
+
+
+def read_to_the_end(node, kind):
+    with kit.connected(node) as connection:
+        connection.call(1, "basic.qos", prefetch_count=50000)
+        connection.call(1, "basic.consume", queue=kind, arguments={"x-stream-offset": "first"} if kind == "stream" else {})
+        return list(iter(lambda: connection.poll(kit.PATIENCE * kit.busyness()).body, END))
+
+
+def drill(nodes, kind, size, rounds):
+    sent, confirmed = [], []
+
+    def bodies():
+        for number in itertools.count():
+            sent.extend(bodies_for(number, 1, size if number % 40 else 100))
+            yield sent[-1]
+
+    source = bodies()
+    with power.cluster(nodes, {**SETTINGS, "wal.file_size": "4MiB", "wal.size": "8MiB", "scrub.rate": "1GiB"}) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, kind, arguments=STREAM if kind == "stream" else {})
+        for _ in range(rounds):
+            confirmed += publish_and_cut(cluster, kind, source, random.randrange(8 * MIB // size))
+            kit.start(cluster, *cluster.nodes, timeout=kit.READY_TIMEOUT * kit.busyness())
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.publish(connection, kind, [END])
+        received = read_to_the_end(cluster.nodes[0], kind)
+        arrived = set(received)
+        assert not [body[:13] for body in confirmed if body not in arrived], "confirmed messages are lost"
+        assert received == [body for body in sent if body in arrived], "messages are changed, duplicated or reordered"
+        for node in cluster.nodes:
+            kit.wait_for(f"{node.name} has all messages", lambda: kit.has_all(node, kind))
+        ctl(cluster.nodes[0], "scrub", "--all-nodes")
+        assert not [(node.name, event) for node in cluster.nodes for event in REPAIRS if event in kit.read_log(node)]
+
+
+@pytest.mark.limit(300)
+def test_stream_on_three_nodes():
+    """No node loses a borrowed message of a stream"""
+    drill(3, "stream", 64 << 10, rounds=1)
+
+
+@pytest.mark.limit(300)
+def test_queue_on_a_single_node():
+    """A growing queue keeps its borrowed messages without the help of a peer"""
+    drill(1, "queue", 256 << 10, rounds=2)
+
+
+@pytest.mark.long
+@pytest.mark.limit(900)
+@pytest.mark.parametrize("nodes, kind, size", [(1, "stream", 16 << 10), (3, "stream", MIB + 1000), (3, "queue", 64 << 10)])
+def test_repeated_cuts(nodes, kind, size):
+    """The same holds for six cuts in a row"""
+    drill(nodes, kind, size, rounds=6)
