@@ -11,6 +11,7 @@ import types
 import pytest
 
 import kit
+import mqtt_kit
 from migrate_kit import EVERYTHING, QUORUM, Side, announce, new_subscriber_hears, pair, path_of
 
 OWN = "warren-migration"
@@ -227,6 +228,21 @@ def new_subscribers_miss_nothing(both):
     for publisher, subscriber in reversed(directions(both)):
         new_subscriber_hears(subscriber, publisher, "first.seconds", count=1500)
         new_subscriber_hears(subscriber, publisher, "novel", f"new on {subscriber.name}")
+
+
+def new_subscribers_get_stored_mqtt_messages(both):
+    """Warren stores a retained or QoS 2 message before it routes it."""
+    with both.rabbit.connected() as connection, contextlib.closing(mqtt_kit.logged_in(both.cluster.nodes[0])) as device:
+        queue = connection.call(1, "queue.declare", queue="", exclusive=True).fields["queue"]
+        connection.call(1, "queue.bind", queue=queue, exchange="amq.topic", routing_key="stored")
+        mqtt_kit.send(device, 1, "stored", b"retained", retain=True)
+        mqtt_kit.send(device, 2, "stored", b"QoS 2", qos=2)
+        connection.call(1, "basic.consume", queue=queue, no_ack=True)
+        missing = {b"retained", b"QoS 2"}
+        while missing:
+            event = connection.poll(NOTICE_S * kit.busyness())
+            assert event, missing
+            missing.discard(event.body)
 
 
 def new_bindings_count_where_the_queue_is_read(both):
@@ -452,7 +468,8 @@ def a_queue_declared_in_warren_lives(both):
 
 
 def everyday(version, **definition):
-    with pair(version) as both:
+    with pair(version, settings=mqtt_kit.listeners()) as both:
+        mqtt_kit.add_addresses(both.cluster)
         declare(both, "earlier")
         declare(both, "delay", {"x-message-ttl": 600000, "x-dead-letter-exchange": ""})
         with both.rabbit.connected() as connection:
@@ -467,7 +484,7 @@ def everyday(version, **definition):
                   delayed_messages_stay, a_queue_declared_on_rabbitmq_lives, a_queue_declared_in_warren_lives,
                   unread_queues_get_their_messages, a_full_queue_refuses_the_other_brokers_publishers,
                   routes_through_fanout_exchanges_are_bridged, an_application_unbinds_when_it_moves,
-                  a_full_queue_dead_letters_no_moved_message, new_subscribers_miss_nothing)
+                  a_full_queue_dead_letters_no_moved_message, new_subscribers_miss_nothing, new_subscribers_get_stored_mqtt_messages)
         with concurrent.futures.ThreadPoolExecutor(len(checks)) as pool:
             futures = [pool.submit(check, both) for check in checks]
         print(*(f"{check.__name__}: {future.exception()!r}" for check, future in zip(checks, futures)), status(both), sep="\n")

@@ -384,9 +384,11 @@ static void keep_in_history(struct publisher *publisher, const struct outgoing *
         cache->history = migration_history(topology, access_vhost(publisher->principal));
     }
     if (!cache->history) return;
+    struct outgoing routed = *message;
+    if (message->onward_route) routed.route = message->onward_route;
     /* The message of a transaction has a copy of the route that was found when it arrived. */
-    publish_history_keep(publisher, cache->history, message,
-                         message->route == &cache->route ? topology_index(topology) : 0);
+    publish_history_keep(publisher, cache->history, &routed,
+                         routed.route == &cache->route ? topology_index(topology) : 0);
 }
 
 /* The message was counted and traced when it was first published. */
