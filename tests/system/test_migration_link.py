@@ -6,6 +6,7 @@ import http.server
 import json
 import socket
 import threading
+import time
 import types
 
 import pytest
@@ -550,9 +551,20 @@ def clients_work_without_rabbitmq(warren):
     assert not warren.api.get(history).get("policy")
 
 
-@pytest.mark.extended
-def test_expiring_queue_outlives_an_outage():
-    """A link that cannot reach RabbitMQ keeps Warren's copy of an expiring queue, which may be in use there, and stops no client"""
+def only_administrators_read_the_links_queues(warren):
+    warren.api.put("/api/users/device", {"password": "secret", "tags": "management"})
+    warren.api.put(path_of("permissions", "/", "device"), EVERYTHING)
+    warren.api.put(path_of("queues", "/", f"{OWN}.queue.private"), {"durable": True})
+    for queue in (f"{OWN}.history", f"{OWN}.queue.private"):
+        for method in ("basic.consume", "basic.get"):
+            with warren.connected(user="device", password="secret") as device, pytest.raises(kit.amqp.ChannelClosed, match="read access"):
+                device.call(1, method, queue=queue)
+        with warren.connected() as connection:
+            connection.call(1, "basic.consume", queue=queue)
+
+
+@contextlib.contextmanager
+def link_without_rabbitmq():
     with kit.cluster(1, settings={"cluster.groups": 4}) as cluster, socket.socket() as refusing:
         refusing.bind(("127.0.0.1", 0))
         node, port = cluster.nodes[0], refusing.getsockname()[1]
@@ -560,7 +572,32 @@ def test_expiring_queue_outlives_an_outage():
                                      rabbit=Side("down", f"http://127.0.0.1:{port}", port, 0))
         write_link(both)
         kit.wait_for("the link has started", lambda: status(both).get("listing_error"))
+        yield both
+
+
+@pytest.mark.extended
+def test_many_bindings_do_not_all_wait():
+    """An application gets its bindings although the link never reports one as bridged; waiting for each would take 25 minutes"""
+    with link_without_rabbitmq() as both:
+        both.warren.api.put(path_of("permissions", OWN, "guest"), EVERYTHING)
+        kit.wait_for("the link has saved its progress",
+                     lambda: any(one["name"].startswith("bridged") for one in both.warren.api.get("/api/parameters/migration-state")))
+        write_link(both, vhost=OWN)     # Its progress in the first vhost stays as it is.
+        kit.wait_for("the link has left the vhost", lambda: status(both).get("migrated_vhost") == OWN)
+        with both.warren.connected() as connection:
+            kit.declare(connection, "many")
+            began = time.monotonic()
+            for number in range(300):
+                connection.call(1, "queue.bind", queue="many", exchange="amq.topic", routing_key=str(number))
+            assert time.monotonic() - began > 10, "the first bindings have waited"
+
+
+@pytest.mark.extended
+def test_expiring_queue_outlives_an_outage():
+    """A link that cannot reach RabbitMQ keeps Warren's copy of an expiring queue, which may be in use there, and stops no client"""
+    with link_without_rabbitmq() as both:
         clients_work_without_rabbitmq(both.warren)
+        only_administrators_read_the_links_queues(both.warren)
         for vhost, expires_ms in (("/", EXPIRES_MS), (OWN, EXPIRES_MS + 2000)):
             both.warren.api.put(path_of("permissions", vhost, "guest"), EVERYTHING)
             both.warren.api.put(path_of("queues", vhost, "idle"), {"durable": True, "arguments": {"x-expires": expires_ms}})

@@ -1,6 +1,8 @@
 /* Permissions on queues, exchanges and routing keys, from the backend that authorizes the user. */
+#include "base/split.h"
 #include "node/protocols/rules/access_internal.h"
 #include "router/dead_letter_queue.h"
+#include "router/migration.h"
 
 static const char *const permission_names[AUTH_PERMISSION_COUNT] = {"configure", "write", "read"};
 
@@ -25,11 +27,21 @@ unsigned access_tags(const struct principal *p)
     return access_is_registry_user(&p->identity) ? tags | auth_tags(access_auth(p), access_user(p)) : tags;
 }
 
+/* A migration link's queues have the messages of all topics, and of other clients' exclusive queues. */
+static bool is_hidden_by_migration(const struct principal *p, struct slice queue)
+{
+    return split_begins(queue, MIGRATION_OBJECT_PREFIX) &&
+           topology_has_vhost(access_topology(p), slice_str(MIGRATION_VHOST)) &&
+           !(access_tags(p) & AUTH_TAG_ADMINISTRATOR);
+}
+
 static enum auth_word may_use(struct principal *p, enum auth_permission permission, enum resource_kind kind,
                               struct slice name)
 {
     if (p->kind == PRINCIPAL_NODE) return AUTH_YES;
-    return authorizer(p)->may_use(p, permission, kind, kind == RESOURCE_QUEUE ? dead_letter_queue_source(name) : name);
+    if (kind == RESOURCE_QUEUE) name = dead_letter_queue_source(name);
+    if (permission == AUTH_READ && kind == RESOURCE_QUEUE && is_hidden_by_migration(p, name)) return AUTH_NO;
+    return authorizer(p)->may_use(p, permission, kind, name);
 }
 
 enum rule_result access_check(struct principal *p, enum auth_permission permission, enum resource_kind kind,

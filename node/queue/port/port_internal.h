@@ -190,6 +190,7 @@ struct broker_connection {
     bool behind;        /* a port has deliveries in hand that are not received */
     bool lost;          /* the client has gone without a word */
     bool has_owned;     /* it has declared an exclusive queue */
+    bool has_published; /* since its last binding in a vhost that is being migrated */
     struct list channels;
     struct list partings;
     struct list link; /* ports.connections */
@@ -216,6 +217,8 @@ struct backend_channel {
     struct question *question;
     struct channel_commit commit;
     struct list ahead;   /* struct question: declares that the client does not wait for */
+    /* By how much its bindings have waited longer than it has not, and when that was so (binding_waits.c). */
+    uint64_t binding_delay_ms, binding_ms;
     uint64_t outside_id; /* of what was asked of an HTTP server last (outside.c) */
     struct list outside_link;
     struct audit_event *opened_event; /* kept to describe its end; NULL: none was reported */
