@@ -54,15 +54,18 @@ static unsigned targets_of(struct slice apply_to)
     return slice_is(apply_to, "exchanges") ? EXCHANGES : queues | EXCHANGES;
 }
 
+static bool is_stream_key(const char *key)
+{
+    const struct setting_row *row = setting_of_key(key);
+    return row && (row->flags & IN_STREAM_POLICY);
+}
+
 static bool concerns_log(const json_t *definition)
 {
     const char *key;
     json_t *value;
     json_object_foreach((json_t *)definition, key, value)
-    {
-        const struct setting_row *row = setting_of_key(key);
-        if (!row || !(row->flags & IN_STREAM_POLICY)) return false;
-    }
+        if (!is_stream_key(key)) return false;
     return definition != NULL;
 }
 
@@ -190,23 +193,37 @@ static const struct policy *fitting(const struct policy_list *list, struct slice
     return NULL;
 }
 
-/* Returns the first policy from `p` on that would compact the stream, or NULL. */
-static const struct policy *next_compacting(const struct policy_list *list, const struct policy *p,
-                                            const struct queue_record *stream)
+static bool has_argument(const struct queue_record *queue, const struct setting_row *row)
 {
-    for (; p && p < list->items + list->count && slice_equal(p->item->vhost, stream->vhost); p++)
-        if (json_object_get(p->definition, COMPACTION_KEY) && concerns_log(p->definition) &&
-            fits(p, stream->name, STREAMS))
-            return p;
-    return NULL;
+    struct table_value v;
+    if (!table_find(queue->arguments, slice_str(row->argument), &v)) return false;
+    return !setting_is_string(row) || (v.type == 'S' && (int64_t)v.bytes.size >= row->min);
 }
 
-/* The names of two policies must not decide whether a limit deletes the last values of keys. */
-static const struct policy *break_tie(const struct policy_list *list, const struct policy *p,
-                                      const struct queue_record *stream)
+/* Returns true if the stream's argument or its topic's configuration says whether it is compacted. */
+static bool decides_own_compaction(const struct topology *t, const struct queue_record *stream)
 {
-    const struct policy *compacting = next_compacting(list, p, stream);
-    return compacting && compacting->priority == p->priority ? compacting : p;
+    struct kafka_cleanup cleanup;
+    struct slice text = kafka_topic_config(t, stream);
+    json_t *config = text.size ? json_of(text, NULL) : NULL;
+    struct slice list = json_text(config, KAFKA_CLEANUP_KEY);
+    bool has_cleanup = list.data && kafka_cleanup_parse(list, &cleanup);
+    json_decref(config);
+    return has_cleanup || has_argument(stream, setting_of_key(COMPACTION_KEY));
+}
+
+/* Returns the policy that compacts the stream, or NULL. It need not have the highest priority, because any other policy
+ * could then delete the last values of keys. */
+static const struct policy *compacting_policy(const struct topology *t, const struct policy_list *list,
+                                              const struct queue_record *stream)
+{
+    for (size_t i = first_of_vhost(list, stream->vhost); i < list->count; i++) {
+        const struct policy *p = &list->items[i];
+        if (!slice_equal(p->item->vhost, stream->vhost)) break;
+        if (json_object_get(p->definition, COMPACTION_KEY) && fits(p, stream->name, STREAMS))
+            return decides_own_compaction(t, stream) ? NULL : p;
+    }
+    return NULL;
 }
 
 /* `best` is the stream's matching policy with the highest priority, or NULL. */
@@ -217,7 +234,6 @@ static struct policy_fallback fallback_of(const struct topology *t, const struct
     for (const struct policy *p = best + 1; p < list->items + list->count; p++) {
         if (!slice_equal(p->item->vhost, stream->vhost)) break;
         if (!suits_streams(p) || !fits(p, stream->name, STREAMS)) continue;
-        p = break_tie(list, p, stream);
         bool is_withheld = stream->id && stream->id <= withheld_policy_last_queue(t, p->item);
         return (struct policy_fallback){p->item, is_withheld ? NULL : p->definition};
     }
@@ -231,11 +247,12 @@ static void match(const struct topology *t, struct slice vhost, struct slice nam
     const struct policies *p = policies_of(t);
     const struct policy *own = fitting(&p->lists[0], vhost, name, target);
     const struct policy *operators = fitting(&p->lists[1], vhost, name, target);
-    if (target == STREAMS) own = break_tie(&p->lists[0], own, queue);
     *m = (struct policy_match){own ? own->item : NULL, operators ? operators->item : NULL, own ? own->definition : NULL,
                                operators ? operators->definition : NULL};
     if (target != STREAMS) return;
-    m->fallback = fallback_of(t, &p->lists[0], own, queue);
+    const struct policy *compacting = compacting_policy(t, &p->lists[0], queue);
+    m->fallback = compacting ? (struct policy_fallback){compacting->item, compacting->definition}
+                             : fallback_of(t, &p->lists[0], own, queue);
     m->operator_fallback = fallback_of(t, &p->lists[1], operators, queue);
 }
 
@@ -289,7 +306,7 @@ const json_t *policy_key_value(const struct policy_match *m, const char *key)
 {
     const json_t *own = m->definition ? json_object_get(m->definition, key) : NULL;
     const json_t *operators = m->operator_definition ? json_object_get(m->operator_definition, key) : NULL;
-    if (!own) own = json_object_get(m->fallback.definition, key);
+    if (!own && m->fallback.definition && is_stream_key(key)) own = json_object_get(m->fallback.definition, key);
     if (!operators) operators = json_object_get(m->operator_fallback.definition, key);
     if (!own || !operators) return own ? own : operators;
     if (is_lower_rate(key, own, operators)) return own;
@@ -330,20 +347,28 @@ static json_t *keys_with(const json_t *definition, unsigned flags)
     return kept;
 }
 
+static bool merges_into_streams(const struct setting_row *row)
+{
+    return (row->flags & FOR_STREAMS) && row->field && row->merge != MERGE_NONE;
+}
+
 static json_t *in_force_for_log(struct policy_match *m)
 {
-    json_t *own = keys_with(m->definition, FROM_ANY_POLICY);
+    json_t *own = keys_with(m->definition, FROM_ANY_POLICY | (concerns_log(m->definition) ? IN_STREAM_POLICY : 0));
     json_t *operators = keys_with(m->operator_definition, FROM_ANY_POLICY | FOR_STREAMS);
     json_t *more = keys_with(m->operator_fallback.definition, FROM_ANY_POLICY | FOR_STREAMS);
     json_object_update_missing(operators, more);
     json_decref(more);
     if (m->operator_fallback.definition) m->operator_policy = m->operator_fallback.item;
     if (m->fallback.definition) {
-        json_object_update_missing(own, (json_t *)m->fallback.definition);
+        FOR_SETTINGS(row)
+            if (row->key && merges_into_streams(row)) json_object_del(own, row->key);
+        more = keys_with(m->fallback.definition, IN_STREAM_POLICY);
+        json_object_update_missing(own, more);
+        json_decref(more);
         m->policy = m->fallback.item;
     }
-    struct policy_match kept = {.definition = concerns_log(m->definition) ? m->definition : own,
-                                .operator_definition = operators};
+    struct policy_match kept = {.definition = own, .operator_definition = operators};
     json_t *all = policy_effective_definition(&kept);
     if (!json_object_size(kept.definition)) m->policy = NULL;
     if (!json_object_size(operators)) m->operator_policy = NULL;
@@ -388,18 +413,6 @@ static void merge_value(const struct setting_row *row, enum setting_merge rule, 
     if (number >= 0 && (limit < 0 || number < limit)) setting_set(row, settings, number, text);
 }
 
-static bool merges_into_streams(const struct setting_row *row)
-{
-    return (row->flags & FOR_STREAMS) && row->field && row->merge != MERGE_NONE;
-}
-
-static bool has_argument(const struct queue_record *queue, const struct setting_row *row)
-{
-    struct table_value v;
-    if (!table_find(queue->arguments, slice_str(row->argument), &v)) return false;
-    return !setting_is_string(row) || (v.type == 'S' && (int64_t)v.bytes.size >= row->min);
-}
-
 /* Limits apply to a compacted stream only if whoever asks for compaction also sets one. Otherwise a policy for all
  * streams would delete the last values of keys. */
 static void choose_compaction(bool has_limit, struct queue_settings *settings)
@@ -415,21 +428,13 @@ static bool has_retention(const json_t *definition)
     return json_object_get(definition, "max-age") || json_object_get(definition, "max-length-bytes");
 }
 
-/* Returns true if a matching policy, whatever its priority, asks for compaction without limits. */
-static bool is_meant_to_keep_keys(const struct topology *t, const struct queue_record *stream)
-{
-    const struct policy_list *list = &policies_of(t)->lists[0];
-    size_t first = first_of_vhost(list, stream->vhost);
-    const struct policy *p = first < list->count ? next_compacting(list, &list->items[first], stream) : NULL;
-    return p && !has_retention(p->definition);
-}
-
 /* As in RabbitMQ, a stream's policy overrides its arguments, and an operator policy can only lower the result. As in
  * Kafka, a topic's own configuration overrides the defaults, which the policy provides. */
 static void merge_into_stream(const struct topology *t, const struct policy_match *m, const struct queue_record *stream,
                               struct queue_settings *settings)
 {
-    const json_t *own = concerns_log(m->definition) ? m->definition : m->fallback.definition;
+    const json_t *own = m->fallback.definition;
+    if (!own && concerns_log(m->definition)) own = m->definition;
     const json_t *operators =
         m->operator_fallback.definition ? m->operator_fallback.definition : m->operator_definition;
     struct compaction_settings *c = &settings->compaction;
@@ -437,15 +442,12 @@ static void merge_into_stream(const struct topology *t, const struct policy_matc
     FOR_SETTINGS(row)
         if (merges_into_streams(row) && !(row->merge == MERGE_ARGUMENT_FIRST && has_argument(stream, row)))
             merge_value(row, MERGE_POLICY_FIRST, json_object_get(own, row->key), settings);
-    /* A policy without limits can end the cleaning by outranking it, but it must not bring other limits into force. */
-    bool is_outranked = !c->header.size && !has_limit && is_meant_to_keep_keys(t, stream);
-    if (is_outranked) c->header = slice_str(COMPACTION_KEY); /* A topic's own cleanup policy clears it. */
     choose_compaction(has_limit, settings);
     kafka_topic_apply_config(t, stream, settings);
     FOR_SETTINGS(row)
         if (merges_into_streams(row)) merge_value(row, row->merge, json_object_get(operators, row->key), settings);
     if (c->mode == COMPACTION_ONLY) settings->log_age_ms = settings->max_length_bytes = QUEUE_NO_LIMIT;
-    if ((is_outranked && c->header.size) || topology_level(t) < LEVEL_OF_VERSION_1_1) c->mode = COMPACTION_OFF;
+    if (topology_level(t) < LEVEL_OF_VERSION_1_1) c->mode = COMPACTION_OFF;
 }
 
 /* Any of the trace keys turns tracing on. */

@@ -18,7 +18,7 @@ struct policies;
 struct policy_match {
     const struct registry_item *policy, *operator_policy; /* NULL: none fits */
     const json_t *definition, *operator_definition;       /* NULL: none */
-    /* If the policy above is one for queues, a stream takes its limits from the next one that suits streams. */
+    /* A stream takes its limits from the policy that compacts it, or else from the next if the above is for queues. */
     struct policy_fallback {
         const struct registry_item *item; /* NULL: none */
         const json_t *definition;         /* NULL: none, or it is withheld (withheld_policy.h) */

@@ -104,7 +104,7 @@ def test_readers_of_a_topic() -> None:
 
 
 def test_readers_of_a_stream() -> None:
-    """A policy compacts an ordinary stream by a header, in spite of an operator policy, and every reader handles the gaps"""
+    """A policy compacts an ordinary stream by a header, in spite of other policies, and every reader handles the gaps"""
     with serving() as node:
         api = Api(node)
         with kit.connected(node) as connection:

@@ -30,11 +30,20 @@ static char *name_of(const struct registry_item *item)
     return item ? mem_strndup((const char *)item->name.data, item->name.size) : NULL;
 }
 
+static void omit_lifted_limits(json_t *definition, const struct topology *t, const struct queue_record *stream)
+{
+    struct queue_settings settings;
+    if (!policy_queue_arguments(t, stream, &settings) || settings.compaction.mode != COMPACTION_ONLY) return;
+    json_object_del(definition, "max-age");
+    json_object_del(definition, "max-length-bytes");
+}
+
 static void learn_policies(struct queue_facts *q, const struct topology *t, const struct queue_record *record)
 {
     struct policy_match match;
     policy_of_queue(t, record, &match);
     if (match.policy || match.operator_policy) q->definition = policy_in_force(record, &match);
+    if (q->definition && record->is_log) omit_lifted_limits(q->definition, t, record);
     q->policy = name_of(match.policy);
     q->operator_policy = name_of(match.operator_policy);
 }

@@ -83,34 +83,40 @@ static void a_limit_beside_the_key_applies(void **state)
     topology_destroy(t);
 }
 
-static void compaction_wins_a_tie(void **state)
+static void priorities_do_not_matter(void **state)
 {
     (void)state;
+    static const char *const compacting[] = {"{\"compaction-key\":\"id\"}",
+                                             "{\"compaction-key\":\"id\",\"federation-upstream\":\"u\"}"};
+    static const char *const others[] = {"{\"max-age\":\"1D\"}", "{\"max-length-bytes\":1}", "{\"message-ttl\":1}",
+                                         "{\"queue-leader-locator\":\"balanced\"}"};
     struct topology *t = topology_at(LEVEL_OF_VERSION_1_1);
-    set_policy(t, REGISTRY_POLICY, "{\"compaction-key\":\"id\"}");
-    set_named(t, REGISTRY_POLICY, "a", 0, "{\"max-age\":\"1D\"}");
-    assert_keeps_last_values(settings_of(t, "x-max-age", "1s"), 2);
-    set_named(t, REGISTRY_POLICY, "for queues", 1, "{\"message-ttl\":1}");
-    assert_keeps_last_values(settings_of(t, "x-max-age", "1s"), 2);
+    set_policy(t, REGISTRY_OPERATOR_POLICY, "{\"max-length-bytes\":5}");
+    for (size_t own = 0; own < sizeof compacting / sizeof *compacting; own++) {
+        set_policy(t, REGISTRY_POLICY, compacting[own]);
+        for (size_t other = 0; other < sizeof others / sizeof *others; other++) {
+            for (int priority = -1; priority <= 1; priority++) {
+                set_named(t, REGISTRY_POLICY, "a", priority, others[other]);
+                assert_keeps_last_values(settings_of(t, "x-max-age", "1s"), 2);
+            }
+        }
+    }
     topology_destroy(t);
 }
 
-static void a_higher_policy_deletes_only_by_its_own_limits(void **state)
+static void a_policy_decides_only_where_it_compacts(void **state)
 {
     (void)state;
     struct topology *t = topology_at(LEVEL_OF_VERSION_1_1);
-    set_policy(t, REGISTRY_POLICY, "{\"compaction-key\":\"id\"}");
-    set_policy(t, REGISTRY_OPERATOR_POLICY, "{\"max-length-bytes\":5}");
-    set_named(t, REGISTRY_POLICY, "higher", 1, "{\"queue-leader-locator\":\"balanced\"}");
+    set_policy(t, REGISTRY_POLICY, "{\"compaction-key\":\"id\",\"max-age\":\"2D\"}");
+    set_named(t, REGISTRY_POLICY, "higher", 1, "{\"max-age\":\"1D\",\"max-length-bytes\":5}");
     struct queue_settings s = settings_of(t, "x-max-age", "1s");
-    assert_true(!s.compaction.mode && s.log_age_ms < 0 && s.max_length_bytes < 0);
+    assert_true(s.compaction.mode == COMPACTION_AND_RETENTION && s.log_age_ms == 2L * DAY_MS && s.max_length_bytes < 0);
+    s = settings_of(t, KAFKA_CONFIG_ARGUMENT, "{\"cleanup.policy\":\"delete\"}");
+    assert_true(!s.compaction.mode && s.log_age_ms == DAY_MS && s.max_length_bytes == 5);
     assert_keeps_last_values(settings_of(t, KAFKA_CONFIG_ARGUMENT, "{\"cleanup.policy\":\"compact\"}"), 0);
-    assert_int_equal(settings_of(t, KAFKA_CONFIG_ARGUMENT, "{\"cleanup.policy\":\"delete\"}").max_length_bytes, 5);
-    s = settings_of(t, KAFKA_CONFIG_ARGUMENT, "{\"retention.ms\":\"7\"}");
-    assert_true(!s.compaction.mode && s.log_age_ms == 7);
-    set_named(t, REGISTRY_POLICY, "higher", 1, "{\"max-age\":\"1D\"}");
-    s = settings_of(t, "x-max-age", "1s");
-    assert_true(!s.compaction.mode && s.log_age_ms == DAY_MS);
+    set_named(t, REGISTRY_POLICY, "higher", 1, "{\"compaction-key\":\"other\"}");
+    assert_keeps_last_values(settings_of(t, "x-max-age", "1s"), 5);
     topology_destroy(t);
 }
 
@@ -130,8 +136,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_policy_deletes_a_last_value),
         cmocka_unit_test(a_limit_beside_the_key_applies),
-        cmocka_unit_test(compaction_wins_a_tie),
-        cmocka_unit_test(a_higher_policy_deletes_only_by_its_own_limits),
+        cmocka_unit_test(priorities_do_not_matter),
+        cmocka_unit_test(a_policy_decides_only_where_it_compacts),
         cmocka_unit_test(version_1_keeps_everything_instead),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
