@@ -114,8 +114,11 @@ def test_readers_of_a_stream() -> None:
             publisher.settle()
         api.put("/policies/%2F/table", {"pattern": "^in$", "apply-to": "streams", "definition": EAGER_POLICY})
         api.put("/operator-policies/%2F/small", {"pattern": "^in$", "definition": {"max-length-bytes": 1}})
+        api.put("/policies/%2F/higher", {"pattern": "^in$", "priority": 9, "definition": {"max-age": "1s", "initial-cluster-size": 1}})
         wait_for_length(node, "in", len(SURVIVORS))
-        assert api.get("/queues/%2F/in")["compacted"]
+        shown = api.get("/queues/%2F/in")
+        assert shown["compacted"] and shown["policy"] == "table"
+        assert shown["effective_policy_definition"] == {**EAGER_POLICY, "initial-cluster-size": 1}
         check_kafka_readers(node)
         check_other_readers(node)
         check_tools(node)
@@ -124,6 +127,21 @@ def test_readers_of_a_stream() -> None:
         api.delete("/queues/%2F/in")
         ctl(node, "import_messages", path)
         check_other_readers(node)
+
+
+def test_shovel_of_a_length() -> None:
+    """A shovel with queue-length ends although a cleaning has removed messages that it had counted"""
+    with serving() as node, Connection(node.kafka) as admin, kit.connected(node) as connection:
+        api = Api(node)
+        produce_history(node.kafka, "in")
+        kit.declare(connection, "out")
+        set_shovel(api, "copy", dest_uri="amqp://", src_consumer_args={"x-stream-offset": "first"}, src_delete_after="queue-length",
+                   dest_await_consumer=True)
+        kit.wait_for("the shovel has counted", lambda: shovel(api, "copy").get("remaining") == END)
+        assert admin.alter("in", EAGER) == 0
+        wait_for_length(node, "in", len(SURVIVORS))
+        assert kit.bodies_of(kit.consume(connection, "out", len(BODIES))) == BODIES
+        kit.wait_for("the shovel is deleted", lambda: not api.get("/parameters/shovel"))
 
 
 def test_tombstones() -> None:

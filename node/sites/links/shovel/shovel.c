@@ -574,6 +574,17 @@ static void watch_duration(struct shovel *s, uint64_t now_ms)
     finish_if_done(s);
 }
 
+/* A cleaning can remove messages that queue-length has counted, so the end of the stream ends the shovel too. */
+static void finish_at_compacted_end(struct shovel *s)
+{
+    const struct stream_source *source = &s->bridge.stream;
+    if (s->definition.delete_after != SHOVEL_QUEUE_LENGTH || !source->is_compacted || source->starts_next) return;
+    if (!bridge_is_running(&s->bridge) || s->remaining != s->remaining_settled) return;
+    if (!source->has_end || !source->has_next || source->next < source->end) return;
+    s->remaining = s->remaining_settled = 0;
+    finish_if_done(s);
+}
+
 /* The earliest time for the next save. Each save is a commit in the meta group, so an adaptive window absorbs a delay. */
 static uint64_t count_save_ms(const struct shovel *s)
 {
@@ -594,6 +605,7 @@ void shovel_turn(struct shovel *s, uint64_t now_ms)
         s->remaining_settled -= settled < s->remaining_settled ? settled : s->remaining_settled;
         finish_if_done(s);
     }
+    finish_at_compacted_end(s);
     l->window_limit = s->remaining;
     l->wake_ms = UINT64_MAX;
     if (s->ends_ms && l->state != BRIDGE_FINISHED) watch_duration(s, now_ms);
