@@ -13,7 +13,7 @@ import pytest
 
 import kit
 import mqtt_kit
-from migrate_kit import EVERYTHING, QUORUM, Side, announce, new_subscriber_hears, pair, path_of
+from migrate_kit import EVERYTHING, QUORUM, Api, Side, announce, new_subscriber_hears, pair, path_of
 
 OWN = "warren-migration"
 PROPERTIES = {"content_type": "text/plain", "headers": {"list": [1, "two"], "table": {"a": True}}, "message_id": "7", "priority": 3,
@@ -552,7 +552,7 @@ def clients_work_without_rabbitmq(warren):
 
 
 def only_administrators_read_the_links_queues(warren):
-    warren.api.put("/api/users/device", {"password": "secret", "tags": "management"})
+    warren.api.put("/api/users/device", {"password": "secret", "tags": "policymaker"})
     warren.api.put(path_of("permissions", "/", "device"), EVERYTHING)
     warren.api.put(path_of("queues", "/", f"{OWN}.queue.private"), {"durable": True})
     for queue in (f"{OWN}.history", f"{OWN}.queue.private"):
@@ -561,6 +561,10 @@ def only_administrators_read_the_links_queues(warren):
                 device.call(1, method, queue=queue)
         with warren.connected() as connection:
             connection.call(1, "basic.consume", queue=queue)
+    api, policy = Api(warren.url, "device", "secret", kit.PATIENCE), path_of("policies", "/", "dead letters")
+    api.put(policy, {"pattern": ".*", "apply-to": "queues", "definition": {"dead-letter-exchange": "amq.fanout"}})
+    assert not warren.api.get(path_of("queues", "/", f"{OWN}.history")).get("policy")
+    api.delete(policy)
 
 
 @contextlib.contextmanager
