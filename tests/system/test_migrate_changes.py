@@ -18,7 +18,8 @@ from ctl.migrate.migrate_changes import change_rabbitmq, conflicts
 from ctl.migrate.migrate_check import Plan
 from ctl.migrate.migrate_definitions import Snapshot
 from ctl.migrate.migrate_entries import Entry
-from ctl.migrate.migrate_merge import CREATE, FROM_WARREN, Change, History, Merge
+from ctl.migrate.migrate_merge import CREATE, FROM_WARREN, Change, Following, History, Merge
+from ctl.migrate.migrate_new_queues import NewQueues
 
 VERSION_1_0 = "d3352f2d"
 OWN = "warren-migration"
@@ -50,11 +51,12 @@ def sample():
             "bindings": [{"vhost": "/", "source": "shop", "destination": "orders", "destination_type": "queue", "routing_key": "#"}]}
 
 
-def merge_of(on_rabbitmq, on_warren, nodes=(), administrator=None, records=(), is_ending=False):
+def merge_of(on_rabbitmq, on_warren, nodes=(), administrator=None, records=(), is_ending=False, following=None):
     """Both brokers had the sample at the last copy. `records` are later ones of the base."""
     def merged(base, old, new, nodes):
         brokers = Rabbit(Listings(old, nodes), None, [], None), Broker("Warren", Listings(new), None)
-        return Merge(History(base, set(), []), *(Snapshot(broker, Broker.queues) for broker in brokers), administrator, is_ending)
+        return Merge(History(base, set(), []), *(Snapshot(broker, Broker.queues) for broker in brokers), administrator, is_ending,
+                     following)
 
     return merged({**merged({}, sample(), sample(), ()).settled, **dict(records)}, on_rabbitmq, on_warren, nodes)
 
@@ -104,6 +106,41 @@ def test_deleted_queues_stay_on_the_other_broker():
     assert not merge_of(gone, streaming, records=records).on_rabbitmq
     assert [len(merge_of(with_figures(arguments=STREAM), gone, records=records, is_ending=is_ending).abandoned)
             for is_ending in (False, True)] == [1, 0]
+
+
+def test_copies_of_short_lived_queues_do_not_fill():
+    """start --follow binds the copy of a new queue only once it is read, and deletes an unused copy after the original"""
+    def with_job(is_bound=True, **figures):
+        document = sample()
+        document["queues"].append({**document["queues"][0], "name": "job", **figures})
+        document["bindings"] += [{**document["bindings"][0], "destination": "job"}] * is_bound
+        return document
+
+    def changes(original, other, following, records=()):
+        merge = merge_of(*((original, other) if is_on_rabbitmq else (other, original)), records=records, following=following)
+        new_queues.note(merge)
+        assert not (merge.on_rabbitmq if is_on_rabbitmq else merge.on_warren)
+        return [f"{action} {entry.kind}" for action, entry, _ in (*merge.on_warren, *merge.on_rabbitmq)]
+
+    def remembered():
+        with unittest.mock.patch("ctl.migrate.migrate_new_queues.RETIRE_S", 0):
+            return new_queues.following(unittest.mock.Mock(**{"call.api.find.return_value": []})).retired
+
+    job, bridged = Entry("queues", with_job()["queues"][-1]), Following({"/"})
+    for is_on_rabbitmq in (True, False):
+        new_queues, copied = NewQueues(), {job.key: [*job.digests, *([] if is_on_rabbitmq else [FROM_WARREN])]}
+        for original, following in ((with_job(), None), (with_job(), Following({"other"})),
+                                    (with_job(), bridged._replace(troubled={("/", "job")})),
+                                    (with_job(arguments={"x-message-ttl": 1, "x-dead-letter-exchange": ""}), bridged)):
+            assert changes(original, sample(), following) == ["create queues", "create bindings"]
+        assert changes(with_job(), with_job(False, tags=["app"]), bridged, copied) == ["create bindings"] and not remembered()
+        assert changes(with_job(), sample(), bridged) == ["create queues"]
+        assert changes(with_job(), with_job(False), bridged, copied) == changes(sample(), with_job(False), bridged, copied) == []
+        retired = Following({"/"}, remembered())
+        assert changes(sample(), with_job(False), retired, copied) == ["delete queues"]
+        for needed in (with_job(), with_job(False, messages=1)):
+            assert changes(sample(), needed, retired, copied) == []
+        assert changes(sample(), sample(), retired, copied) == [] and not remembered()
 
 
 def test_bindings_of_moved_consumers_stay():

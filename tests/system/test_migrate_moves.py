@@ -45,17 +45,38 @@ def is_bound(side, queue):
 
 
 def a_new_queue_on_rabbitmq_misses_nothing(both):
-    """Its messages take three ways: the history, its proxy, and the copy that the command gives Warren. Each arrives once."""
-    def is_copied():
+    """Its messages take three ways: the history, its proxy, and Warren's copy once that is read. Each arrives once."""
+    def send_next():
         sent.append(b"%d" % len(sent))
         with both.warren.connected() as connection:
             announce(connection, "amq.direct", "fresh", sent[-1:])
-        return is_bound(both.warren, "fresh")
+        return True
 
     sent = []
     declare(both.rabbit, "fresh")
-    kit.wait_for("the queue is copied", is_copied, NOTICE_S)
-    assert sorted(kit.bodies_of(both.rabbit.take("fresh", len(sent)))) == sorted(sent)
+    kit.wait_for("the queue is copied", lambda: send_next() and both.warren.api.find("/api/queues/%2F/fresh"), NOTICE_S)
+    with both.warren.connected() as connection:
+        connection.call(1, "basic.consume", queue="fresh", no_ack=True)
+        kit.wait_for("the copy is bound", lambda: send_next() and is_bound(both.warren, "fresh"), NOTICE_S)
+        assert sorted(connection.poll(NOTICE_S * kit.busyness()).body for _ in sent) == sorted(sent)
+        assert kit.get(connection, "fresh") is None and not connection.events
+
+
+def copies_of_deleted_queues_do_not_fill(both):
+    """Returns the paths of the copies, which the command deletes a minute later."""
+    paths = []
+    for own, other in ((both.rabbit, both.warren), (both.warren, both.rabbit)):
+        queue = f"job on {own.name}"
+        paths.append(path_of("queues", "/", queue))
+        declare(own, queue)
+        kit.wait_for("the queue is copied", lambda: other.api.find(paths[-1]) and is_bound(other, PROXY + queue), NOTICE_S)
+        with other.connected() as connection:
+            announce(connection, "amq.direct", queue, [b"needed"])
+        assert kit.bodies_of(own.take(queue, 1)) == [b"needed"]
+        own.api.delete(paths[-1])
+        kit.wait_for("the proxy is unbound", lambda: not is_bound(other, PROXY + queue), NOTICE_S)
+        assert not is_bound(other, queue)
+    return paths
 
 
 def a_queue_deleted_on_rabbitmq_stays_in_warren(both, await_line):
@@ -76,7 +97,8 @@ def a_queue_deleted_in_warren_stays_on_rabbitmq(both, await_line):
     """It comes back to Warren only once it is read. `forgotten` keeps its message on RabbitMQ until the end."""
     for queue in ("returning", "forgotten", "retired"):
         declare(both.warren, queue)
-        await_line("declared on RabbitMQ", "binding", f"'{queue}'")
+        await_line("declared on RabbitMQ", f"'{queue}'")
+        declare(both.rabbit, queue)     # Its application moves back.
         both.warren.api.delete(path_of("queues", "/", queue))
         await_line("stay on RabbitMQ", f"'{queue}'")
     for queue in ("returning", "forgotten"):
@@ -84,7 +106,7 @@ def a_queue_deleted_in_warren_stays_on_rabbitmq(both, await_line):
         send(both.warren, queue, [b"kept"])
     assert {row["queue"]: row["state"] for row in both.status()["queues"]}["forgotten"] == "deleted in Warren"
     assert kit.bodies_of(both.rabbit.take("returning", 1)) == [b"kept"]
-    kit.wait_for("the queue is back in Warren", lambda: is_bound(both.warren, "returning"), NOTICE_S)
+    kit.wait_for("the queue is back in Warren", lambda: both.warren.api.find("/api/queues/%2F/returning"), NOTICE_S)
     assert not both.warren.api.find("/api/queues/%2F/forgotten")
 
 
@@ -145,10 +167,13 @@ def moves(version, folder):
         new_subscriber_hears(both.rabbit, both.warren, "first")
         with following(both) as await_line:
             a_new_queue_on_rabbitmq_misses_nothing(both)
+            copies = copies_of_deleted_queues_do_not_fill(both)
             a_queue_deleted_on_rabbitmq_stays_in_warren(both, await_line)
             a_queue_deleted_in_warren_stays_on_rabbitmq(both, await_line)
             a_late_limit_reaches_the_proxy(both)
             celery_pings_the_other_broker(both, folder)
+            kit.wait_for("the copies are deleted", lambda: not any(side.api.find(path) for side in (both.rabbit, both.warren)
+                                                                   for path in copies), 2 * NOTICE_S, 1)
         both.rabbit.api.delete("/api/bindings/%2F/e/amq.direct/q/unbound/unbound")
         both.await_no_clients(both.rabbit)
         output = both.migrate("finish")

@@ -17,6 +17,7 @@ from . import migrate_changes, migrate_check, migrate_clients, migrate_link, mig
 from .migrate_brokers import Broker, Item, Rabbit, is_stream, length_of, named
 from .migrate_findings import CONFLICT, NOTE, RISK, RISK_KINDS, Finding, about
 from .migrate_finish import Ending
+from .migrate_new_queues import NewQueues
 from .migrate_state import ACCEPTED, MAIN, TO_RABBITMQ, TO_WARREN, Store
 from .migrate_status import Status
 from .migrate_steps import Migration, make_plan, source_api
@@ -190,14 +191,15 @@ def start(call: Call) -> Report:
 
 def follow(migration: Migration, shown: list[Finding]) -> None:
     """Keeps the definitions and streams up to date, also through outages of either broker. It prints only findings that are new."""
-    said = None
+    said, new_queues = None, NewQueues()
     while True:
         time.sleep(FOLLOW_INTERVAL_S)
         migration.notes = []
         try:
             if not migration.is_current():
                 return
-            plan = migration.plan()
+            plan = migration.plan(new_queues.following(migration.store))
+            new_queues.note(plan.merge)
             plan.findings += migrate_check.connection_risks(plan, migration.rabbit, migration.store, True)
             migration.apply(plan)
             findings, said = [*definition_notes(migration, plan), *outage_risks(plan, migration.rabbit, migration.state)], None

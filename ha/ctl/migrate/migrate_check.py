@@ -13,7 +13,7 @@ from .migrate_brokers import OWN_NAME, Broker, Item, Key, Rabbit, is_stream, key
 from .migrate_definitions import VERSION_KEYS, Snapshot
 from .migrate_entries import TOPOLOGY, fingerprint
 from .migrate_findings import CONFLICT, NOTE, RISK, Finding, about, refuse, risk
-from .migrate_merge import CREATE, DELETE, History, Merge
+from .migrate_merge import CREATE, DELETE, Following, History, Merge
 from .migrate_state import Store
 from .migrate_stream_client import StreamRefused, reading
 
@@ -33,10 +33,10 @@ class Plan:
     """What a migration or a rollback would copy at this moment. `missing` has the definitions to import into the target."""
 
     def __init__(self, history: History, rabbit: Rabbit, warren: Broker, administrator: str | None, is_forward: bool,
-                 is_ending: bool = False) -> None:
+                 is_ending: bool = False, following: Following | None = None) -> None:
         old, new = (Snapshot(broker, migrate_limits.current_queues) for broker in (rabbit, warren))
         source, target = (old, new) if is_forward else (new, old)
-        self.merge = Merge(history, old, new, administrator, is_ending and is_forward)
+        self.merge = Merge(history, old, new, administrator, is_ending and is_forward, following)
         self.queues, self.target_queues, self.present = source.queues, dict(target.queues), target.whole
         self.document, self.links = source.document, source.links
         self.vhosts = [vhost["name"] for vhost in old.document["vhosts"]]

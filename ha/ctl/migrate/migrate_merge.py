@@ -16,6 +16,8 @@ CREATE, CHANGE, DELETE = "create", "change", "delete"
 OWN = ["own"]           # Warren had the object before its vhost was migrated.
 FROM_WARREN = "warren"  # The migration has declared the object on RabbitMQ.
 KEPT = "kept"           # RabbitMQ has deleted it while it had clients in Warren. It stays, also while they reconnect.
+BRIDGED_TYPES = ("direct", "topic", "fanout", "headers")    # of exchanges at which a proxy gets exactly its queue's messages
+NAME_MAX = 255          # bytes of a queue's name
 
 Base = dict[str, list[str]]
 Updates = dict[str, list[str] | None]   # None deletes a record.
@@ -35,15 +37,24 @@ class History(typing.NamedTuple):
     granted: list[list[str]]    # the vhost and the user of each permission that the command has given itself in Warren
 
 
+class Following(typing.NamedTuple):
+    """What only `start --follow` tells a merge (migrate_new_queues.py)."""
+
+    bridged: typing.Collection[str] = ()    # the vhosts whose links bind proxies
+    retired: typing.Collection[str] = ()    # the keys of queues that were deleted a while ago, with their withheld bindings
+    troubled: typing.Collection[Key] = ()   # the queues for which a link reports a problem, such as a proxy that was refused
+
+
 class Merge:
     """The changes that are due. `administrator` is the user who runs the command, if Warren knows one.
 
-    A deleted queue is never deleted on the other broker. An application that deletes its queue when it stops can have declared it
-    there, which leaves no trace. `is_ending` says that RabbitMQ must not keep any message."""
+    A deleted queue stays on the other broker, unless it is retired. An application that deletes its queue when it stops can have
+    declared it there, which leaves no trace. `is_ending` says that RabbitMQ must not keep any message."""
 
-    def __init__(self, history: History, rabbit: Snapshot, warren: Snapshot, administrator: str | None, is_ending: bool = False) -> None:
+    def __init__(self, history: History, rabbit: Snapshot, warren: Snapshot, administrator: str | None, is_ending: bool = False,
+                 following: Following | None = None) -> None:
         self.history, self.rabbit, self.warren, self.administrator = history, rabbit, warren, administrator
-        self.is_ending = is_ending
+        self.is_ending, self.following = is_ending, following or Following()
         self.on_warren: list[Change] = []
         self.on_rabbitmq: list[Change] = []
         self.settled: Updates = {}              # records that change without a change on a broker
@@ -56,6 +67,7 @@ class Merge:
         self.differing: list[Entry] = []        # changed or deleted only on Warren
         self.only_on_warren: list[Entry] = []
         self.reconciled: set[str] = set()       # the keys of queues and exchanges whose properties may differ
+        self.withheld: set[str] = set()         # the keys of queues whose bindings are left to their proxies
         self._exported, self._wanted = entries_of(rabbit.whole), entries_of(rabbit.document)
         self._present, self._selected = entries_of(warren.whole), entries_of(warren.document)
         for vhost, user in history.granted:
@@ -81,6 +93,10 @@ class Merge:
         """Returns RabbitMQ's queues that are not copied, because they were deleted in Warren."""
         return {key_of(entry.item) for entry in self.abandoned if entry.kind == "queues"}
 
+    def is_on_one_broker(self, key: str) -> bool:
+        """Returns True if exactly one broker has the definition with this key."""
+        return (key in self._exported) != (key in self._present)
+
     def clashes(self) -> list[str]:
         """Describes the queues and exchanges that have other properties on Warren, and that the merge cannot replace."""
         return [migrate_definitions.describe_clash(entry, self._present[key]) for key, entry in self._wanted.items()
@@ -94,6 +110,8 @@ class Merge:
             theirs = self._exported.get(key)    # With --vhost, a user is no longer selected once it has lost its permissions.
         if theirs and ours:
             self._on_both(theirs, ours, base)
+        elif self._is_left_to_proxy(entry, is_on_rabbitmq=bool(theirs)):
+            self.withheld.add(entry.ends()[-1])
         elif theirs:
             self._absent_from_warren(theirs, base)
         elif key not in self._exported and key in self._selected and self._is_needed_on_rabbitmq(entry):
@@ -120,6 +138,31 @@ class Merge:
         if entry.vhost is not None:
             return fingerprint("vhosts", {"name": entry.vhost}) not in self.history.base
         return not self.history.base or entry.kind == "vhosts" or self.rabbit.broker.vhosts is not None
+
+    # --- new queues under start --follow ---
+
+    def _is_left_to_proxy(self, binding: Entry, is_on_rabbitmq: bool) -> bool:
+        """Returns True for a new binding of a queue whose copy is neither bound nor read."""
+        if binding.kind != "bindings" or binding.vhost not in self.following.bridged or binding.key in self.history.base:
+            return False
+        name, entries = _bound_queue(binding), self._exported if is_on_rabbitmq else self._present
+        queue = entries.get(binding.ends()[-1]) if name else None
+        if not name or not queue or not _can_have_proxy(queue, (self.rabbit if is_on_rabbitmq else self.warren).queues.get(name, {})):
+            return False
+        if name in self.following.troubled:
+            return False
+        if any(entries[key].item["type"] not in BRIDGED_TYPES for key in binding.ends()[:-1] if key in entries):
+            return False
+        if is_on_rabbitmq:
+            return name not in self._bound_on_warren and name not in self._read_on_warren
+        return name not in self._bound_on_rabbitmq and name not in self._read_on_rabbitmq
+
+    def _is_retired(self, copy: Entry, is_on_rabbitmq: bool) -> bool:
+        """Returns True for an empty copy that no application has bound."""
+        if copy.key not in self.following.retired or self.rabbit.outage:
+            return False
+        listed = (self.rabbit if is_on_rabbitmq else self.warren).queues.get(key_of(copy.item), {})
+        return not _may_have_messages(listed) and copy.key not in (self._rabbit_bindings if is_on_rabbitmq else self._warren_bindings)
 
     # --- both brokers have it ---
 
@@ -185,6 +228,8 @@ class Merge:
         is_own = theirs.digests == base and self._is_from_warren(theirs)
         if is_own and self._is_abandoned(theirs):
             self.abandoned.append(theirs)
+            if self._is_retired(theirs, is_on_rabbitmq=True):
+                self.on_rabbitmq.append(Change(DELETE, theirs, None))
         elif is_own and theirs.kind != "queues" and self._may_withdraw(theirs):
             self.on_rabbitmq.append(Change(DELETE, theirs, None))
             self._deleted.add(theirs.key)
@@ -231,6 +276,8 @@ class Merge:
             self.in_use.append(ours)
             if not self._is_kept(ours) and (self._has_clients(ours) or self._serves_readers(ours)):
                 self.settled[ours.key] = [*base, KEPT]
+        elif self._is_retired(ours, is_on_rabbitmq=False):
+            self._carry(Change(DELETE, ours, None), ours)
         elif ours.kind == "queues":
             self.doubtful.append(Change(DELETE, ours, OWN))
         elif ours.digests != base or self._has_own_parts(ours):
@@ -343,6 +390,14 @@ class Merge:
         return _read_queues(self.rabbit)
 
     @functools.cached_property
+    def _bound_on_warren(self) -> set[Key | None]:
+        return {_bound_queue(entry) for entry in self._present.values() if entry.kind == "bindings"}
+
+    @functools.cached_property
+    def _bound_on_rabbitmq(self) -> set[Key | None]:
+        return {_bound_queue(entry) for entry in self._exported.values() if entry.kind == "bindings"}
+
+    @functools.cached_property
     def _expiring(self) -> set[tuple[str, str]]:
         return migrate_link.expiring_queues(self.warren.broker.api)
 
@@ -362,6 +417,13 @@ class Merge:
 def _may_have_messages(queue: Item) -> bool:
     """A queue that is down has no count."""
     return bool(queue.get("messages") != 0 or queue.get("messages_dlx"))
+
+
+def _can_have_proxy(queue: Entry, listed: Item) -> bool:
+    """A queue that delays messages must do so on the broker where they are, and the copy of an expiring queue ends by itself."""
+    delays = setting_of(listed, "message-ttl") is not None and setting_of(listed, "dead-letter-exchange") is not None
+    return queue.is_lasting() and not is_stream(queue.item) and not delays and setting_of(listed, "expires") is None and \
+        len((migrate_link.PROXY_PREFIX + queue.item["name"]).encode(errors="replace")) <= NAME_MAX
 
 
 def _bound_queue(binding: Entry) -> Key | None:

@@ -17,7 +17,7 @@ from .migrate_check import Plan
 from .migrate_entries import TOPOLOGY
 from .migrate_findings import CONFLICT, NAMES_SHOWN, NOTE, Finding, about, risk
 from .migrate_link import LINK, SHOVEL
-from .migrate_merge import CREATE
+from .migrate_merge import CREATE, Following
 from .migrate_state import ACCEPTED, MAIN, TO_WARREN, Store
 
 POLL_S = 0.5
@@ -81,8 +81,8 @@ class Migration:
         state = self.store.read(MAIN)
         return bool(state) and all(state[key] == self.state[key] for key in ("login", "direction", "is_finishing", "vhosts"))
 
-    def plan(self) -> Plan:
-        return make_plan(self.call, self.rabbit, self.warren, self.is_forward, self.is_ending)
+    def plan(self, following: Following | None = None) -> Plan:
+        return make_plan(self.call, self.rabbit, self.warren, self.is_forward, self.is_ending, following)
 
     def apply(self, plan: Plan, drain: bool = False, is_finishing: bool = False) -> None:
         """Reconciles the definitions, gives every vhost its link, and brings the streams up to date.
@@ -334,9 +334,10 @@ class Migration:
         return 0 if rest["compressed"] == rest["looked_at"] > 0 and rest["next"] is None else count
 
 
-def make_plan(call: Call, rabbit: Rabbit, warren: Broker, is_forward: bool, is_ending: bool = False) -> Plan:
+def make_plan(call: Call, rabbit: Rabbit, warren: Broker, is_forward: bool, is_ending: bool = False,
+              following: Following | None = None) -> Plan:
     """Includes the findings that stop a migration."""
-    plan = Plan(Store(call).history(), rabbit, warren, administrator_of(call), is_forward, is_ending)
+    plan = Plan(Store(call).history(), rabbit, warren, administrator_of(call), is_forward, is_ending, following)
     if not is_forward:
         plan.findings += migrate_check.risks_of_limits(plan.moved, plan.target_queues, rabbit)
         plan.findings += about(CONFLICT, "RabbitMQ cannot create queues whose names begin with amq.; move their messages to other queues, "
