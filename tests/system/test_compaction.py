@@ -144,6 +144,22 @@ def test_shovel_of_a_length() -> None:
         kit.wait_for("the shovel is deleted", lambda: not api.get("/parameters/shovel"))
 
 
+def test_shovel_from_the_last_batch() -> None:
+    """A shovel with queue-length that starts at `last` copies that batch before it ends"""
+    with kafka_cluster(3) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        create_topic(cluster.kafka, "t", config={"cleanup.policy": "compact"})
+        for value in "earlier", "last":
+            produce(cluster.kafka, "t", [{"key": value, "value": value}])
+        kit.declare(connection, "out")
+        api = Api(cluster.nodes[0])
+        names = [f"copy{number}" for number in range(6)]    # Some run on another node than the stream's leader.
+        for name in names:
+            set_shovel(api, name, src_queue="t-0", dest_uri="amqp://", src_consumer_args={"x-stream-offset": "last"},
+                       src_delete_after="queue-length")
+        kit.wait_for("the shovels are deleted", lambda: not api.get("/parameters/shovel"))
+        assert kit.bodies_of(kit.consume(connection, "out", len(names))) == [b"last"] * len(names)
+
+
 def test_tombstones() -> None:
     """A tombstone of any protocol removes its key's values, and later itself; an empty value and a message without a key stay"""
     with serving() as node, Connection(node.kafka) as admin:

@@ -134,6 +134,7 @@ static void on_last_batch(struct bridge *l, struct slice reply, bool is_confirme
     if (!is_confirmed || l->stream.has_next) return;
     stream_source_looked(&l->stream, reply);
     if (!l->stream.has_next) stream_source_advance(&l->stream, l->stream.end);
+    l->stream.has_end = false; /* This reply has the start of the batch. The next one has the end of the stream. */
 }
 
 void bridge_look_event(struct bridge *l, const struct client_event *e)
