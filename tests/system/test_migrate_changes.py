@@ -14,11 +14,11 @@ from migrate_kit import EVERYTHING, PASSWORD, QUORUM, STREAM, pair, path_of
 from places import ROOT
 
 from ctl.migrate.migrate_brokers import Broker, Rabbit
-from ctl.migrate.migrate_changes import change_rabbitmq, conflicts
+from ctl.migrate.migrate_changes import change_rabbitmq, change_warren, conflicts
 from ctl.migrate.migrate_check import Plan
 from ctl.migrate.migrate_definitions import Snapshot
 from ctl.migrate.migrate_entries import Entry
-from ctl.migrate.migrate_merge import CREATE, FROM_WARREN, Change, Following, History, Merge
+from ctl.migrate.migrate_merge import CREATE, DELETE, FROM_WARREN, Change, Following, History, Merge
 from ctl.migrate.migrate_new_queues import NewQueues
 
 VERSION_1_0 = "d3352f2d"
@@ -141,6 +141,28 @@ def test_copies_of_short_lived_queues_do_not_fill():
         for needed in (with_job(), with_job(False, messages=1)):
             assert changes(sample(), needed, retired, copied) == []
         assert changes(sample(), sample(), retired, copied) == [] and not remembered()
+
+
+def test_exchanges_of_new_queues_wait():
+    """An exchange whose bindings were withheld outlives its original by a minute, counted from when the deletion was seen"""
+    def deleted(original, now):
+        with unittest.mock.patch("time.monotonic", return_value=now):
+            following = new_queues.following(unittest.mock.Mock(**{"call.api.find.return_value": []}))._replace(bridged={"/"})
+            merge = merge_of(*((original, other) if is_on_rabbitmq else (other, original)), records=records, following=following)
+            new_queues.note(merge)
+        return names([*merge.on_warren, *merge.on_rabbitmq])
+
+    other = sample()
+    other["queues"].append({**other["queues"][0], "name": "job"})
+    other["exchanges"] += [{**other["exchanges"][0], "name": name} for name in ("front", "jobs")]
+    other["bindings"].append({**other["bindings"][0], "source": "front", "destination": "jobs", "destination_type": "exchange"})
+    bound = {**other, "bindings": [*other["bindings"], {**other["bindings"][0], "source": "jobs", "destination": "job"}]}
+    entries = [Entry(kind, item) for kind in ("queues", "exchanges", "bindings") for item in other[kind] if item not in sample()[kind]]
+    for is_on_rabbitmq in (True, False):
+        new_queues = NewQueues()
+        records = {entry.key: [*entry.digests, *([] if is_on_rabbitmq else [FROM_WARREN])] for entry in entries}
+        assert deleted(bound, 0) == deleted(sample(), 1000) == deleted(sample(), 1059) == []
+        assert deleted(sample(), 1060) == ["delete front", "delete job", "delete jobs"]
 
 
 def test_bindings_of_moved_consumers_stay():
@@ -357,6 +379,31 @@ def a_binding_replaces_its_proxy(rabbit):
         rabbit.api.delete(path_of("queues", "/", queue))
 
 
+def what_came_into_use_is_not_deleted(both):
+    """The merge has decided on these deletions just before an application came."""
+    for side in (both.rabbit, both.warren):
+        queues = [{"vhost": "/", "name": f"{use} {kind}", "durable": True, "auto_delete": False, "arguments": {"x-queue-type": kind}}
+                  for use in ("filled", "bound", "unused") for kind in ("classic", "quorum")]
+        exchange = {"vhost": "/", "name": "bound", "type": "fanout", "durable": True, "auto_delete": False}
+        side.api.put(path_of("exchanges", "/", "bound"), exchange)
+        for queue in queues:
+            side.fill(queue["name"], [b"kept"] * queue["name"].startswith("filled"), queue["arguments"])
+            if queue["name"].startswith("bound"):
+                side.api.post(path_of("bindings", "/", "e", "bound", "q", queue["name"]), {})
+        entries = [Entry("exchanges", exchange), *(Entry("queues", queue) for queue in queues)]
+        changes = [Change(DELETE, entry, None) for entry in entries]
+        if side is both.rabbit:
+            rabbit = Rabbit(side.api, None, [f"amqp://127.0.0.1:{side.amqp_port}"], None)
+            change_rabbitmq(rabbit, unittest.mock.Mock(), changes)
+        else:
+            with unittest.mock.patch("ctl.migrate.migrate_changes.Store"):
+                change_warren(unittest.mock.Mock(api=side.api), changes, {}, {})
+        for entry in entries:
+            path = path_of(entry.kind, "/", entry.item["name"])
+            assert bool(side.api.find(path)) != entry.item["name"].startswith("unused"), f"{side.name}: {entry.label()}"
+            side.api.find_and_delete(path)
+
+
 def risky_policy_delays_no_revocation(both):
     """Without the policy `shield`, the stricter one below it applies to the messages in Warren."""
     rabbit, warren = both.rabbit, both.warren
@@ -388,6 +435,7 @@ def changes(version):
     with pair(version) as both:
         rabbit, warren = both.rabbit, both.warren
         a_binding_replaces_its_proxy(rabbit)
+        what_came_into_use_is_not_deleted(both)
         create_definitions(rabbit)
         both.migrate("start", *both.source)
         warren.api.put("/api/permissions/filled/guest", EVERYTHING)

@@ -7,7 +7,7 @@ from ..cli.call import Call
 from ..cli.outcome import Refused
 from ..client.api import Api, path_of, quote
 from ..topology import definitions
-from .migrate_brokers import Item, Rabbit, is_link_consumer, key_of
+from .migrate_brokers import Item, Rabbit, is_link_consumer, is_link_object, key_of
 from .migrate_entries import KINDS, LOGINS, USER_LIMITS, VHOST_LIMITS, Entry, document_of, fingerprint
 from .migrate_findings import NOTE, Finding, about, risk
 from .migrate_link import proxy_bindings
@@ -16,6 +16,7 @@ from .migrate_state import Store
 
 NO_NAME = "^$"      # a policy's pattern that matches no queue
 CONFLICTS = "changes"   # the kind of risk
+IN_USE = "an application has begun to use it"
 # The HTTP API's path of each kind, and the members that follow it.
 PATHS = {"users": ("users", "name"), "vhosts": ("vhosts", "name"), USER_LIMITS: ("user-limits", "user", "name"),
          VHOST_LIMITS: ("vhost-limits", "vhost", "name"), "permissions": ("permissions", "vhost", "user"),
@@ -43,7 +44,7 @@ def change_warren(call: Call, changes: list[Change], document: Item, settled: Up
     replaced = [entry for action, entry, _ in changes if action == CHANGE and entry.kind in ("queues", "exchanges")]
     deleted = [entry for action, entry, _ in changes if action == DELETE]
     # Logins go first, so that no failure of another change leaves them valid.
-    _delete_in_warren(call.api, [*replaced, *(entry for entry in deleted if entry.kind in LOGINS)], refusals)
+    _delete_in_warren(call.api, [*replaced, *(entry for entry in deleted if entry.kind in LOGINS)], refusals, replaced)
     if definitions.total_of(document):
         definitions.send(call, document)
     for action, entry, _ in changes:
@@ -80,8 +81,9 @@ def change_rabbitmq(rabbit: Rabbit, store: Store, changes: list[Change]) -> list
                 _declare(rabbit.api, change.entry)
                 for path in replaced:
                     rabbit.api.find_and_delete(path)
-            else:
-                _delete(rabbit.api, change.entry)
+            elif not _delete_on_rabbitmq(rabbit, change.entry):
+                refusals.append(f"{change.entry.label()} ({IN_USE})")
+                continue
             done.append(change)
         except Refused as refused:
             refusals.append(f"{change.entry.label()} ({refused.text})")
@@ -163,11 +165,32 @@ def _delete(api: Api, entry: Entry, query: str = "") -> None:
             api.find_and_delete(f"{_path(entry)}/{quote(binding['properties_key'])}")
 
 
-def _delete_in_warren(api: Api, entries: list[Entry], refusals: dict[str, str]) -> None:
-    """Warren itself refuses to delete a queue that has got a message or a consumer since the merge."""
+def _is_bound(api: Api, entry: Entry) -> bool:
+    """Returns True if a queue has a binding now, or an exchange has one to a queue. The merge's listing can be seconds old."""
+    if entry.kind not in ("queues", "exchanges"):
+        return False
+    bindings = api.find(_path(entry) + ("/bindings" if entry.kind == "queues" else "/bindings/source")) or []
+    return any(one["source"] and one["destination_type"] == "queue" and not is_link_object(one) for one in bindings)
+
+
+def _delete_on_rabbitmq(rabbit: Rabbit, entry: Entry) -> bool:
+    """Returns False if it is in use. RabbitMQ's statistics lag, and it deletes a quorum queue only without conditions."""
+    is_queue = entry.kind == "queues"
+    is_quorum = is_queue and entry.item["arguments"].get("x-queue-type") == "quorum"
+    if (is_quorum and rabbit.count([key_of(entry.item)]).get(key_of(entry.item)) != (0, 0)) or _is_bound(rabbit.api, entry):
+        return False
+    _delete(rabbit.api, entry, "?if-empty=true&if-unused=true" if is_queue and not is_quorum else "")
+    return True
+
+
+def _delete_in_warren(api: Api, entries: list[Entry], refusals: dict[str, str], replaced: typing.Collection[Entry] = ()) -> None:
+    """Warren itself refuses to delete a queue that has got a message or a consumer since the merge. The `replaced` can be bound."""
     linked = {key_of(one["queue"]) for one in api.get("/api/consumers") if is_link_consumer(one)} \
         if any(entry.kind == "queues" for entry in entries) else set()
     for entry in sorted(entries, key=lambda entry: -KINDS.index(entry.kind)):
+        if entry not in replaced and _is_bound(api, entry):
+            refusals[entry.key] = f"{entry.label()} ({IN_USE})"
+            continue
         try:
             is_queue = entry.kind == "queues"
             _delete(api, entry, "" if not is_queue else "?if-empty=true" + ("" if key_of(entry.item) in linked else "&if-unused=true"))

@@ -43,6 +43,7 @@ class Following(typing.NamedTuple):
     bridged: typing.Collection[str] = ()    # the vhosts whose links bind proxies
     retired: typing.Collection[str] = ()    # the keys of queues that were deleted a while ago, with their withheld bindings
     troubled: typing.Collection[Key] = ()   # the queues for which a link reports a problem, such as a proxy that was refused
+    spared: typing.Collection[str] = ()     # the keys of exchanges that had withheld bindings a moment ago
 
 
 class Merge:
@@ -68,6 +69,7 @@ class Merge:
         self.only_on_warren: list[Entry] = []
         self.reconciled: set[str] = set()       # the keys of queues and exchanges whose properties may differ
         self.withheld: set[str] = set()         # the keys of queues whose bindings are left to their proxies
+        self.withheld_sources: set[str] = set()     # the keys of the exchanges of those bindings
         self._exported, self._wanted = entries_of(rabbit.whole), entries_of(rabbit.document)
         self._present, self._selected = entries_of(warren.whole), entries_of(warren.document)
         for vhost, user in history.granted:
@@ -112,6 +114,7 @@ class Merge:
             self._on_both(theirs, ours, base)
         elif self._is_left_to_proxy(entry, is_on_rabbitmq=bool(theirs)):
             self.withheld.add(entry.ends()[-1])
+            self.withheld_sources.update(entry.ends()[:-1])
         elif theirs:
             self._absent_from_warren(theirs, base)
         elif key not in self._exported and key in self._selected and self._is_needed_on_rabbitmq(entry):
@@ -163,6 +166,11 @@ class Merge:
             return False
         listed = (self.rabbit if is_on_rabbitmq else self.warren).queues.get(key_of(copy.item), {})
         return not _may_have_messages(listed) and copy.key not in (self._rabbit_bindings if is_on_rabbitmq else self._warren_bindings)
+
+    def _is_spared(self, exchange: Entry, bindings: dict[str, list[Entry]]) -> bool:
+        """Returns True if it would lead to a queue, had no binding been withheld. A moving application may be about to bind."""
+        ends = (end for binding in _bindings_behind(exchange, bindings) for end in binding.ends())
+        return any(key in self.following.spared for key in (exchange.key, *ends))
 
     # --- both brokers have it ---
 
@@ -258,7 +266,8 @@ class Merge:
             may_have_messages = length_of(self.rabbit.queues[key]) or is_stream(theirs.item)    # Only a copy verifies a stream.
             return key not in self._read_on_rabbitmq and not (self.is_ending and may_have_messages)
         queues = {_bound_queue(binding) for binding in _bindings_behind(theirs, self._rabbit_bindings)} - {None}
-        return theirs.kind == "exchanges" and bool(queues) and queues <= self.abandoned_queues()
+        return theirs.kind == "exchanges" and (bool(queues) or self._is_spared(theirs, self._rabbit_bindings)) and \
+            queues <= self.abandoned_queues()
 
     # --- only Warren has it ---
 
@@ -368,7 +377,7 @@ class Merge:
                     return True
                 reached.add(destination)
                 waiting.append(destination)
-        return entry.kind == "bindings"
+        return entry.kind == "bindings" or self._is_spared(entry, bindings)
 
     def _has_own_parts(self, ours: Entry) -> bool:
         """Returns True if a vhost has contents, or a queue or an exchange has bindings, that were not copied from RabbitMQ."""
