@@ -32,6 +32,16 @@ def with_small_disk(nodes, settings=None):
             yield cluster, small
 
 
+def segment_bytes(node):
+    """Returns the size of the queues' segments, with the log files that they borrow from. Hard links count once."""
+    sizes = {}
+    for path in node.dir.glob("data/groups/*/*.seg*"):
+        with contextlib.suppress(FileNotFoundError):
+            status = path.stat()
+            sizes[status.st_ino] = status.st_size
+    return sum(sizes.values())
+
+
 @contextlib.contextmanager
 def repeating(action):
     stop = threading.Event()
@@ -97,7 +107,7 @@ def test_dead_letters_drain_during_an_alarm(other_program):
         kit.declare(client, "retry", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "work"})
         bodies = [b"%*d" % (100000, number) for number in range(200)]
         kit.publish(client, "retry", bodies, window=5)
-        kit.wait_for("a checkpoint", lambda: sum(path.stat().st_size for path in node.dir.glob("data/groups/*/*.seg")) > 18 * MIB)
+        kit.wait_for("a checkpoint", lambda: segment_bytes(node) > 18 * MIB)
         publisher = kit.Publisher(client)
         publisher.send("work", bytes(10 * MIB))
         kit.wait_for("the publish waits", lambda: not publisher.take(0.1) and "disk publish_waits" in kit.read_log(node))
@@ -167,7 +177,7 @@ def test_space_is_kept_for_a_large_dead_letter():
             kit.declare(client, "work")
             kit.declare(client, "retry", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "work"})
             kit.publish(client, "retry", [bytes(6 * MIB), b"small"])
-        kit.wait_for("a checkpoint", lambda: sum(path.stat().st_size for path in node.dir.glob("data/groups/*/*.seg")) > 6 * MIB)
+        kit.wait_for("a checkpoint", lambda: segment_bytes(node) > 6 * MIB)
         kit.terminate(node)
         kit.start(cluster, node)
         client = kit.connect(node, heartbeat=0)
