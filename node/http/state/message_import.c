@@ -56,7 +56,7 @@ static enum rule_result check_properties(const struct principal *p, struct slice
     return operation_check_frame(p, "properties", properties, refusal);
 }
 
-/* Other streams number imported messages anew, because their readers and tools expect no gaps. */
+/* Other streams give imported messages new offsets, because their readers and tools expect no gaps. */
 static bool keeps_offset(const struct principal *p, const struct imported_message *m)
 {
     if (!m->offset || !m->queue.data || m->batch.flags & APPEND_PRODUCER) return false;
