@@ -1,6 +1,7 @@
 /* Stream queries at a replica: which replica may answer, and how much it reads. */
 #include "node/queue/leader/reads.h"
 
+#include "node/queue/machine/compaction.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/mail/stream_mail.h"
 #include "replication/store/run.h"
@@ -40,6 +41,13 @@ static uint64_t nothing_queued(void *self, uint8_t node, uint32_t group)
     return 0;
 }
 
+/* The replica is as current as it can be. */
+static uint64_t clock_ms(void *self)
+{
+    const struct fixture *f = self;
+    return queue_machine_applied_wall_ms(f->bench->queues);
+}
+
 static void set_retention(struct fixture *f, uint64_t stream, int64_t age_ms)
 {
     struct queue_settings s = plain_settings();
@@ -66,7 +74,7 @@ static int set_up(void **state)
 {
     struct fixture *f = *state = mem_zalloc(sizeof *f);
     f->bench = bench_create();
-    f->io = (struct broker_io){.self = f, .send = on_send, .queued = nothing_queued};
+    f->io = (struct broker_io){.self = f, .send = on_send, .queued = nothing_queued, .clock_ms = clock_ms};
     f->broker = (struct broker){
         .params = {.node = THIS_NODE, .shard_count = 1, .group_count = GROUP + 1}, .io = &f->io, .leaders = f->leaders};
     f->host = (struct host){.broker = &f->broker, .id = GROUP, .queues = f->bench->queues, .store = f->bench->store};

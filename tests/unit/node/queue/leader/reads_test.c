@@ -1,6 +1,7 @@
 /* Readers of logs at a replica: who is served when, and that nobody is forgotten. */
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/leader/reads.h"
+#include "node/queue/machine/compaction.h"
 #include "node/queue/machine/log_command.h"
 #include "replication/store/run.h"
 #include "tests/unit/node/queue/machine/bench.h"
@@ -32,6 +33,13 @@ static uint64_t nothing_queued(void *self, uint8_t node, uint32_t group)
     return 0;
 }
 
+/* The replica is as current as it can be. */
+static uint64_t clock_ms(void *self)
+{
+    const struct place *p = self;
+    return queue_machine_applied_wall_ms(p->bench->queues);
+}
+
 static struct queue_settings settings(int64_t age_ms)
 {
     struct queue_settings s = plain_settings();
@@ -58,7 +66,7 @@ static int set_up(void **state)
 {
     struct place *p = *state = mem_zalloc(sizeof *p);
     p->bench = bench_create();
-    p->io = (struct broker_io){.self = p, .send = on_send, .queued = nothing_queued};
+    p->io = (struct broker_io){.self = p, .send = on_send, .queued = nothing_queued, .clock_ms = clock_ms};
     p->broker = (struct broker){.params = {.node = 1, .shard_count = 1, .topology = topology_create(GROUP + 1)}, .io = &p->io};
     p->host = (struct host){.broker = &p->broker, .id = GROUP, .queues = p->bench->queues, .store = p->bench->store};
     configure(p->bench, LOG, settings(QUEUE_NO_LIMIT));
