@@ -113,6 +113,8 @@ endforeach()
 warren_test(sim/full-disks-1003 warren-sim --seeds 1003-1003 --run 30000 --shards 1 --full-disks)
 # A forwarded message is damaged while a replica needs a checkpoint. The operator must not need a copy of the file.
 warren_test(sim/discard-with-lagging-replica warren-sim --swarm --kafka --seeds 1806124690-1806124690)
+# A damaged record belongs to three queues of a fan-out, and the operator discards it from each.
+warren_test(sim/discard-of-shared-record warren-sim --swarm --kafka --seeds 1798874848-1798874848 --run 12000)
 warren_test(sim/wipes-1000 warren-sim --swarm --seeds 6-6 --wipes 1000 ONLY_IN long)
 warren_test(sim/swarm-emulated warren-sim --swarm --seeds 1-5 ONLY_IN emulated) # The build for arm64 runs this under QEMU.
 warren_test(sim/exceptions ${CMAKE_CURRENT_SOURCE_DIR}/exceptions.py)

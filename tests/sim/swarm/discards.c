@@ -12,7 +12,7 @@ enum { GAP_MS = 300, STEP_MS = 20, OPERATOR_DELAY_MS = 2000 /* Often the message
 struct discards {
     struct swarm *s;
     uint64_t next_ms;
-    struct event *event; /* NULL: no message is damaged */
+    struct event *events[PLAN_QUEUES_MAX]; /* of the queues that lose the damaged message */
     uint32_t group;
     struct discard_request requests[SIM_NODES_MAX + 1]; /* of each node; the ID is 0 until the message is listed */
     uint64_t last_request;
@@ -148,16 +148,44 @@ static void damage_copy(struct discards *d, uint8_t node, struct location where)
     if (read_message(d, node, where)) world_fail(d->s->w, "node %u reads a damaged message", node);
 }
 
+/* Returns NULL if the plan's queue does not exist now. */
+static const struct queue_record *record_of(const struct swarm *s, unsigned queue)
+{
+    struct group_status status;
+    return topology_queue(node_topology(s->w->nodes[world_leader_of(s->w, 0, &status)]),
+                          slice_str(plan_vhost_name(s->plan.queues[queue].vhost)), slice_str(plan_queue_name(queue)));
+}
+
+struct search {
+    struct location where;
+    bool is_found;
+};
+
+static int find_location(void *arg, const struct walked_message *message, struct err *err)
+{
+    struct search *search = arg;
+    (void)err;
+    search->is_found |= message->where.segment == search->where.segment && message->where.offset == search->where.offset;
+    return 0;
+}
+
+/* The queues of a fan-out share one stored record, so its damage takes the message from all of them. */
+static bool shares_record(const struct discards *d, unsigned queue, uint8_t leader, struct location where)
+{
+    const struct queue_record *q = record_of(d->s, queue);
+    struct search search = {where};
+    if (q && !q->is_log && q->group == d->group)
+        queue_machine_walk_queue(node_queues(d->s->w->nodes[leader], d->group), q->id, find_location, &search, NULL);
+    return search.is_found;
+}
+
 static void damage_any(struct discards *d)
 {
     struct swarm *s = d->s;
     struct location places[SIM_NODES_MAX + 1] = {0};
     struct choice choice = {s->random};
-    struct group_status status;
     unsigned queue = (unsigned)random_below(s->random, s->plan.queue_count);
-    const struct queue_record *q =
-        topology_queue(node_topology(s->w->nodes[world_leader_of(s->w, 0, &status)]),
-                       slice_str(plan_vhost_name(s->plan.queues[queue].vhost)), slice_str(plan_queue_name(queue)));
+    const struct queue_record *q = record_of(s, queue);
     uint8_t leader = q && !q->is_log ? choose(d, q, &choice) : 0;
     if (!leader || !locate(d, choice.name, places)) return;
     const struct message *message = read_message(d, leader, places[leader]);
@@ -166,8 +194,11 @@ static void damage_any(struct discards *d)
               choice.name.kind == CONTENT_FORWARDED ? "routed" : "queued", message->id);
     for (uint8_t node = 1; node <= s->w->node_count; node++)
         if (engine_of(d, node)) damage_copy(d, node, places[node]);
-    d->event = history_begin(&s->history, EVENT_PURGE, queue);
-    d->event->only_id = message->id;
+    for (unsigned each = 0; each < s->plan.queue_count; each++) {
+        if (each != queue && !shares_record(d, each, leader, places[leader])) continue;
+        d->events[each] = history_begin(&s->history, EVENT_PURGE, each);
+        d->events[each]->only_id = message->id;
+    }
     history_message(&s->history, message->id)->is_damaged = true;
     s->is_discarding = true;
     d->name = choice.name;
@@ -215,8 +246,9 @@ static void take_step(struct discards *d)
     }
     if (is_damaged || may_have_forgotten_damage(d)) return;
     memset(d->requests, 0, sizeof d->requests);
-    history_end(&d->s->history, d->event);
-    d->event = NULL;
+    for (unsigned queue = 0; queue < d->s->plan.queue_count; queue++)
+        if (d->events[queue]) history_end(&d->s->history, d->events[queue]);
+    memset(d->events, 0, sizeof d->events);
     d->s->is_discarding = false;
 }
 
@@ -225,7 +257,7 @@ void discards_tick(struct discards *d)
     struct swarm *s = d->s;
     struct group_status status;
     if (!s->plan.discards || swarm_now_ms(s) < d->next_ms) return;
-    d->next_ms = d->event ? swarm_now_ms(s) + STEP_MS : swarm_soon_ms(s, GAP_MS);
-    if (d->event) take_step(d);
+    d->next_ms = s->is_discarding ? swarm_now_ms(s) + STEP_MS : swarm_soon_ms(s, GAP_MS);
+    if (s->is_discarding) take_step(d);
     else if (s->phase == PHASE_LOAD && faults_are_over(s->faults) && world_leader_of(s->w, 0, &status)) damage_any(d);
 }
