@@ -91,7 +91,9 @@ def test_fan_out_to_streams(way):
             return condition()
 
         with repeating(lambda: seen.append(free_bytes(small))):
-            kit.wait_for("the alarm", lambda: publish_until(lambda: free_bytes(small) < LIMIT + MIB and "alarm set" in kit.read_log(small)))
+            # The alarm lasts up to one and a half times the limit, so trimming the log can free space without ending it.
+            near = LIMIT * 3 // 2 + MIB
+            kit.wait_for("the alarm", lambda: publish_until(lambda: free_bytes(small) < near and "alarm set" in kit.read_log(small)))
             for number in range(1, 40):
                 operator.call(1, "queue.delete", queue=f"target-{number}")
             kit.wait_for("all replies", lambda: publish_until(lambda: len(publisher.confirmed) + len(publisher.nacked) == count))
