@@ -26,12 +26,23 @@ const struct queue_record *migration_history(const struct topology *t, struct sl
  * copy of the topology has applied no such command since it was restored. */
 uint64_t migration_binding_index(const struct topology *t, struct slice vhost);
 
-/* Returns the topology index up to which the vhost's link has bound the proxies of Warren's bindings on RabbitMQ, or
- * UINT64_MAX if the vhost has no link. */
-uint64_t migration_bridged_index(const struct topology *t, struct slice vhost);
-/* Returns the name of the state parameter in which the link saves that index. The result borrows `name`. */
+/* The topology indexes up to which a link has served Warren's bindings. */
+struct migration_progress {
+    uint64_t bridged; /* The bindings that RabbitMQ lacked at the link's last listing have their proxies there. */
+    uint64_t checked; /* A listing of RabbitMQ has begun after this index, and what was gone in it has its proxies. */
+};
+
+/* Returns what the vhost's link has saved. Both indexes are UINT64_MAX if the vhost has no link. */
+struct migration_progress migration_saved_progress(const struct topology *t, struct slice vhost);
+/* Returns the name of the state parameter in which the link saves that. The result borrows `name`. */
 struct slice migration_bridged_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX]);
 /* Appends the value of that parameter. `link` is the name of the link's own parameter. */
-void migration_put_bridged(struct buf *value, const char *link, uint64_t index);
+void migration_put_bridged(struct buf *value, const char *link, struct migration_progress progress);
+
+/* Returns the name of the state parameter in which nodes ask the link to list RabbitMQ at once. Its value is the index
+ * that `checked` is to reach. The result borrows `name`. */
+struct slice migration_check_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX]);
+/* Returns a hash of that parameter's value, or 0 if there is none. */
+uint64_t migration_check_request(const struct topology *t, struct slice vhost);
 
 #endif

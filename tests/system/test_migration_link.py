@@ -2,7 +2,9 @@
 
 import concurrent.futures
 import contextlib
+import functools
 import http.server
+import itertools
 import json
 import socket
 import threading
@@ -13,7 +15,7 @@ import pytest
 
 import kit
 import mqtt_kit
-from migrate_kit import EVERYTHING, QUORUM, Api, Side, announce, new_subscriber_hears, pair, path_of
+from migrate_kit import BIND_WAIT_S, EVERYTHING, QUORUM, Api, Side, announce, new_subscriber_hears, pair, path_of
 
 OWN = "warren-migration"
 PROPERTIES = {"content_type": "text/plain", "headers": {"list": [1, "two"], "table": {"a": True}}, "message_id": "7", "priority": 3,
@@ -342,6 +344,43 @@ def an_application_unbinds_when_it_moves(both):
         assert kit.bodies_of(new.take(queue, 1)) == [b"kept"]
 
 
+def an_application_moves_in_a_moment(both):
+    """It deletes its queue, binding or exchange on RabbitMQ, and declares all in Warren, which may have had them. Or it deletes nothing."""
+    def set_up(connection, name):
+        connection.call(1, "exchange.declare", exchange=name, type="fanout", durable=True)
+        kit.declare(connection, name)
+        connection.call(1, "queue.bind", queue=name, exchange=name)
+
+    def move(deleted, is_copied):
+        """Returns the queue. Warren promises nothing if it has given up waiting for the link, as it can on a slow machine."""
+        name = f"moving-{next(numbers)}"
+        with both.rabbit.connected() as old:
+            set_up(old, name)
+            old.call(1, "basic.consume", queue=name)
+            if is_copied:
+                with both.warren.connected() as connection:
+                    kit.declare(connection, name)
+                both.warren.api.put(path_of("exchanges", "/", name), {"type": "fanout", "durable": True})
+                both.warren.api.post(path_of("bindings", "/", "e", name, "q", name), {})
+            await_listing(both, name)
+            for method, fields in deleted:
+                old.call(1, method, **dict.fromkeys(fields, name))
+        with both.warren.connected() as new, both.rabbit.connected() as publisher:
+            began = time.monotonic()
+            set_up(new, name)
+            if time.monotonic() - began >= BIND_WAIT_S:
+                return None
+            publisher.call(1, "exchange.declare", exchange=name, type="fanout", durable=True)
+            announce(publisher, name, "", kit.numbered(5))
+        return name
+
+    numbers, queue = itertools.count(), ("queue.delete", ["queue"])
+    for case in (([queue], True), ([queue], False), ([("queue.unbind", ["queue", "exchange"])], True),
+                 ([queue, ("exchange.delete", ["exchange"])], True), ([], True)):
+        moved = kit.wait_for("a binding gets its reply in time", functools.partial(move, *case), 120)
+        assert kit.bodies_of(both.warren.take(moved, 5)) == kit.numbered(5), case
+
+
 def a_full_queue_dead_letters_no_moved_message(both):
     declare(both, "refused")
     declare(both, "strict", {"x-max-length": 2, "x-overflow": "reject-publish-dlx", "x-dead-letter-exchange": "",
@@ -493,6 +532,7 @@ def everyday(version, **definition):
             future.result()
         assert ready(both.warren, "earlier") == 1
         assert len([one for one in both.rabbit.api.get("/api/connections") if "migration" in str(one.get("client_properties"))]) <= 4
+        an_application_moves_in_a_moment(both)
         a_pause_loses_nothing(both)
         set_link(both, drain="to-rabbitmq")
         for queue in ("earlier", "delay"):
@@ -580,8 +620,8 @@ def link_without_rabbitmq():
 
 
 @pytest.mark.extended
-def test_many_bindings_do_not_all_wait():
-    """An application gets its bindings although the link never reports one as bridged; waiting for each would take 25 minutes"""
+def test_every_new_binding_waits():
+    """Each binding of a series waits for a link that never reports it as bridged, and then gets its reply anyway"""
     with link_without_rabbitmq() as both:
         both.warren.api.put(path_of("permissions", OWN, "guest"), EVERYTHING)
         kit.wait_for("the link has saved its progress",
@@ -590,10 +630,10 @@ def test_many_bindings_do_not_all_wait():
         kit.wait_for("the link has left the vhost", lambda: status(both).get("migrated_vhost") == OWN)
         with both.warren.connected() as connection:
             kit.declare(connection, "many")
-            began = time.monotonic()
-            for number in range(300):
+            for number in range(4):
+                began = time.monotonic()
                 connection.call(1, "queue.bind", queue="many", exchange="amq.topic", routing_key=str(number))
-            assert time.monotonic() - began > 10, "the first bindings have waited"
+                assert time.monotonic() - began > BIND_WAIT_S, number
 
 
 @pytest.mark.extended

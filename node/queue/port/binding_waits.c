@@ -1,14 +1,27 @@
 /* In a vhost that is being migrated, a client gets the reply to a binding only once the link has bound a proxy on RabbitMQ.
- * Otherwise the client would miss what is published there next (docs/internals/decisions/0058-migration-link.md). */
-#include "base/u64.h"
+ * Otherwise the client would miss what is published there next (docs/internals/decisions/0058-migration-link.md).
+ *
+ * A binding that RabbitMQ has too needs no proxy. But an application may have deleted it there just before it moved, so
+ * the first of a connection's bindings has the link check that with a new listing. */
+#include <stdio.h>
+
+#include "base/hash.h"
 #include "node/queue/port/port_internal.h"
 #include "router/migration.h"
 
 /* After this time, the client gets its reply anyway, so that a link that is down does not stop applications. */
 enum { BINDING_WAIT_MAX_MS = 5000 };
-/* An application that makes thousands of bindings in a row would take minutes to start. Beyond this delay, a channel
- * therefore spends only half of its time waiting. */
-enum { BINDING_DELAY_MAX_MS = 10000 };
+enum {
+    BINDING_SERIES_GAP_MS = 2000, /* One check serves a connection's bindings until they pause for this long. */
+    /* Some clients connect and bind for each request. What they keep repeating shows no move, and is not checked. */
+    RECENT_BINDING_MS = 60000,
+    CHECKED_REPEATS = 3,
+    RECENT_BINDINGS = 4096,
+};
+
+struct recent_binding {
+    uint64_t hash, until_ms, repeats;
+};
 
 static struct topology_command command_of(const struct question *q)
 {
@@ -17,35 +30,79 @@ static struct topology_command command_of(const struct question *q)
     return command;
 }
 
-/* A client that publishes between its bindings is not starting, and may expect replies through them. */
-static bool has_waited_enough(struct backend_channel *c, uint64_t now_ms)
+/* A new binding that RabbitMQ had at the link's last listing usually has a proxy here. The link itself checks the others,
+ * and those of temporary queues. */
+static bool may_rely_on_rabbitmq(const struct topology *t, const struct topology_command *bind, bool is_new)
 {
-    c->binding_delay_ms -= u64_min(c->binding_delay_ms, now_ms - c->binding_ms);
-    c->binding_ms = now_ms;
-    if (c->connection->has_published) c->binding_delay_ms = 0;
-    c->connection->has_published = false;
-    return c->binding_delay_ms > BINDING_DELAY_MAX_MS;
+    if (bind->to_exchange) return true;
+    const struct queue_record *queue = topology_queue(t, bind->vhost, bind->name);
+    if (queue && (queue->exclusive || queue->auto_delete || queue->is_log)) return false;
+    if (!is_new) return true;
+    struct buf proxy = {0};
+    buf_put_slice(&proxy, slice_str(MIGRATION_PROXY_PREFIX));
+    buf_put_slice(&proxy, bind->name);
+    bool has_proxy = topology_queue(t, bind->vhost, buf_slice(&proxy)) != NULL;
+    buf_close(&proxy);
+    return has_proxy;
 }
 
-static void count_delay(struct backend_channel *c, uint64_t now_ms)
+/* Returns how often this shard's clients have repeated the binding without a long pause, including this time. */
+static uint64_t count_repeat(struct broker *b, struct topology_command bind)
 {
-    c->binding_delay_ms += now_ms - c->binding_ms;
-    c->binding_ms = now_ms;
+    struct buf encoded = {0};
+    bind.connection = 0;
+    topology_command_encode(&encoded, &bind);
+    uint64_t hash = hash_slice(buf_slice(&encoded));
+    buf_close(&encoded);
+    if (!b->ports->recent_bindings)
+        b->ports->recent_bindings = mem_zalloc(RECENT_BINDINGS * sizeof(struct recent_binding));
+    struct recent_binding *recent = &b->ports->recent_bindings[hash % RECENT_BINDINGS];
+    uint64_t repeats = recent->hash == hash && b->now_ms < recent->until_ms ? recent->repeats + 1 : 1;
+    *recent = (struct recent_binding){hash, b->now_ms + RECENT_BINDING_MS, repeats};
+    return repeats;
 }
 
-bool binding_wait_begin(struct question *q)
+static void note_checked(const struct question *q)
+{
+    q->channel->connection->checked_until_ms = q->broker->now_ms + BINDING_SERIES_GAP_MS;
+}
+
+static void check_if_due(struct question *q, const struct topology_command *bind, bool is_new)
+{
+    struct broker *b = q->broker;
+    char name[TOPOLOGY_NAME_MAX], value[24];
+    bool is_routine = !is_new && count_repeat(b, *bind) > CHECKED_REPEATS;
+    if (b->now_ms < q->channel->connection->checked_until_ms) {
+        note_checked(q);
+    } else if (!is_routine) {
+        q->check_index = topology_index(b->params.topology) + 1;
+        snprintf(value, sizeof value, "%llu", (unsigned long long)q->check_index);
+        struct topology_command request =
+            registry_set_command(REGISTRY_PARAMETER, slice_str(MIGRATION_VHOST), slice_str(MIGRATION_STATE_COMPONENT),
+                                 migration_check_name(bind->vhost, name), slice_str(value));
+        question_housekeeping(b, &request);
+    }
+}
+
+static bool is_served(const struct question *q, struct migration_progress progress)
+{
+    return progress.bridged >= q->topology_index && progress.checked >= q->check_index;
+}
+
+bool binding_wait_begin(struct question *q, bool is_new)
 {
     struct broker *b = q->broker;
     struct topology *t = b->params.topology;
     if (q->change_type != TOPOLOGY_BIND || !q->channel || q->channel->connection->hidden) return false;
     struct topology_command command = command_of(q);
-    uint64_t bridged_index = migration_bridged_index(t, command.vhost);
-    if (bridged_index == UINT64_MAX || has_waited_enough(q->channel, b->now_ms)) return false;
+    struct migration_progress progress = migration_saved_progress(t, command.vhost);
+    if (progress.bridged == UINT64_MAX) return false;
+    if (may_rely_on_rabbitmq(t, &command, is_new)) check_if_due(q, &command, is_new);
     struct topology_result examined = {0};
     topology_examine(t, &command, &examined);
     bool is_behind = examined.created; /* This shard has not applied the binding yet. */
     q->topology_index = is_behind ? topology_index(t) + 1 : migration_binding_index(t, command.vhost);
-    if (bridged_index >= q->topology_index) return false;
+    if (is_served(q, progress)) return false;
     q->kind = QUESTION_BINDING;
     q->port = NULL;
     q->deadline_ms = b->now_ms + BINDING_WAIT_MAX_MS;
@@ -60,7 +117,7 @@ static void reply_to_all(struct list *due)
 {
     while (!list_empty(due)) {
         struct question *q = LIST_ITEM(due->next, struct question, port_link);
-        if (q->channel) count_delay(q->channel, q->broker->now_ms);
+        if (q->channel && q->check_index) note_checked(q);
         question_finish(q, &(struct backend_reply){.code = REPLY_OK, .created = q->created});
     }
 }
@@ -76,15 +133,15 @@ void binding_waits_look_at_topology(struct broker *b)
     const struct topology *t = b->params.topology;
     struct slice vhost = {0};
     struct list due;
-    uint64_t bridged_index = 0;
+    struct migration_progress progress = {0};
     if (b->ports->binding_waits_version == registry_version(t)) return;
     b->ports->binding_waits_version = registry_version(t);
     list_init(&due);
     LIST_FOR_SAFE(&b->ports->binding_waits, link) {
         struct question *q = LIST_ITEM(link, struct question, port_link);
         struct slice own = command_of(q).vhost;
-        if (!vhost.data || !slice_equal(own, vhost)) bridged_index = migration_bridged_index(t, vhost = own);
-        if (bridged_index >= q->topology_index) move_to(&due, q);
+        if (!vhost.data || !slice_equal(own, vhost)) progress = migration_saved_progress(t, vhost = own);
+        if (is_served(q, progress)) move_to(&due, q);
     }
     reply_to_all(&due);
 }

@@ -350,7 +350,6 @@ static unsigned backend_publish(void *self, struct backend_channel *c, const str
 {
     struct publishing publishing = {c, tag};
     struct message_origin origin;
-    c->connection->has_published = true;
     if (!tag && evades_quota(c->connection, m)) return 0;
     if (c->connection->exemptions & EXEMPT_FROM_READDRESSING && message_origin_unpack(m->content.properties, &origin))
         return publish_unpacked(&publishing, route, m, &origin);

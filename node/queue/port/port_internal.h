@@ -190,7 +190,7 @@ struct broker_connection {
     bool behind;        /* a port has deliveries in hand that are not received */
     bool lost;          /* the client has gone without a word */
     bool has_owned;     /* it has declared an exclusive queue */
-    bool has_published; /* since its last binding in a vhost that is being migrated */
+    uint64_t checked_until_ms; /* Until then, its bindings need no check of RabbitMQ (binding_waits.c). */
     struct list channels;
     struct list partings;
     struct list link; /* ports.connections */
@@ -217,8 +217,6 @@ struct backend_channel {
     struct question *question;
     struct channel_commit commit;
     struct list ahead;   /* struct question: declares that the client does not wait for */
-    /* By how much its bindings have waited longer than it has not, and when that was so (binding_waits.c). */
-    uint64_t binding_delay_ms, binding_ms;
     uint64_t outside_id; /* of what was asked of an HTTP server last (outside.c) */
     struct list outside_link;
     struct audit_event *opened_event; /* kept to describe its end; NULL: none was reported */
@@ -270,6 +268,7 @@ struct question {
     uint64_t deadline_ms;
     struct list port_link;   /* port.questions, ports.behind, ports.policy_waits or ports.binding_waits */
     uint64_t topology_index; /* REFRESH: answered when this shard's copy has come so far */
+    uint64_t check_index;    /* BINDING: what `checked` of struct migration_progress must reach; or 0 */
     struct list broker_link; /* ports.questions, by deadline */
     struct list ahead_link;  /* backend_channel.ahead; empty: it is the channel's one question */
     struct buf command;      /* topology command, to ask again */
@@ -322,7 +321,7 @@ void questions_look_at_topology(struct broker *b); /* it has changed */
 /* ---------------------------------------------------------------- binding_waits.c */
 
 /* Call it when a change has succeeded. Returns true if it is a binding whose reply is given later. */
-bool binding_wait_begin(struct question *q);
+bool binding_wait_begin(struct question *q, bool is_new);
 void binding_waits_look_at_topology(struct broker *b);
 void binding_waits_tick(struct broker *b);
 
@@ -408,6 +407,7 @@ struct ports {
     struct list questions;
     struct list binding_waits;      /* struct question, by deadline */
     uint64_t binding_waits_version; /* of the registry, when they were last checked */
+    struct recent_binding *recent_bindings; /* binding_waits.c; NULL until a migration needs them */
     struct list policy_waits; /* struct question, which asks again at the next tick whether a leader lags */
     struct list behind; /* struct question, which waits for the topology */
     struct list connections;

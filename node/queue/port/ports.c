@@ -50,6 +50,7 @@ void ports_close(struct broker *b)
     struct ports *ports = b->ports;
     LIST_FOR_SAFE(&ports->questions, link) question_free(LIST_ITEM(link, struct question, broker_link));
     LIST_FOR_SAFE(&ports->binding_waits, link) question_free(LIST_ITEM(link, struct question, port_link));
+    mem_free(ports->recent_bindings);
     for (uint32_t g = 0; g < b->params.group_count; g++)
         LIST_FOR_SAFE(&ports->of_group[g], link) port_free(LIST_ITEM(link, struct port, group_link));
     events_close(b);

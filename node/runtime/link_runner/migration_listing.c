@@ -110,6 +110,7 @@ static void begin(struct migrations *all, struct migration_worker *w, uint64_t n
     struct err err;
     size_t size = strcspn(d->management_uri, "?");
     if (!all->fetch) all->fetch = fetch_open();
+    migration_expect_listing(w->migration);
     f->worker = w;
     f->fetch = all->fetch;
     f->vhost = mem_strdup(d->vhost);
@@ -156,7 +157,10 @@ static void finish(struct migrations *all, uint64_t now_ms)
     const struct listing_fetch *f = all->fetching;
     struct slice replies[LISTING_PARTS];
     for (size_t i = 0; i < LISTING_PARTS; i++) replies[i] = buf_slice(&f->replies[i]);
-    all->fetch_ms = f->began_ms + f->took_ms + u64_min(f->took_ms * PAUSE_FACTOR, PAUSE_MAX_MS);
+    /* An early listing does not postpone the next regular one, or the other vhosts might never get theirs. */
+    if (f->began_ms >= all->fetch_ms)
+        all->fetch_ms = f->began_ms + f->took_ms + u64_min(f->took_ms * PAUSE_FACTOR, PAUSE_MAX_MS);
+    all->early_fetch_ms = f->began_ms + 2 * f->took_ms;
     if (f->worker) {
         const struct catalog *c = migration_catalog(f->worker->migration);
         size_t queue_count = c->queues.count;
@@ -173,11 +177,13 @@ void migration_listing_turn(struct migrations *all, uint64_t now_ms)
 {
     struct migration_worker *next = NULL;
     if (all->fetching && atomic_load(&all->fetching->is_done)) finish(all, now_ms);
-    if (all->fetching || now_ms < all->fetch_ms) return;
+    if (all->fetching) return;
     LIST_FOR(&all->workers, link) {
         struct migration_worker *w = LIST_ITEM(link, struct migration_worker, link);
         bool may_list = migration_definition(w->migration)->management_uri && !w->plan.items[0].hold && !w->stop_ms;
-        if (may_list && now_ms >= w->listing_ms && (!next || w->listing_ms < next->listing_ms)) next = w;
+        bool is_due = now_ms >= u64_max(w->listing_ms, all->fetch_ms) ||
+                      (now_ms >= all->early_fetch_ms && migration_needs_listing(w->migration));
+        if (may_list && is_due && (!next || w->listing_ms < next->listing_ms)) next = w;
     }
     if (next) begin(all, next, now_ms);
 }

@@ -21,6 +21,7 @@
 enum {
     WALK_STEP = 1000,     /* queues that one call looks at, so that the shard does not pause */
     WALKED_PER_MS = 20,   /* on average */
+    EARLY_WALKED_PER_MS = 200, /* while clients wait for their bindings */
     POLLS_MS = 1000,      /* between two walks of a node that runs no link */
     POLL_SHOWN_MS = 5000, /* for which a queue stays in the parameter after its use */
     RELIST_MS = 5000,     /* between two listings if nothing changes */
@@ -41,7 +42,8 @@ struct walk {
     uint64_t nodes, now_ms;
     struct map_str vhosts; /* struct watched_vhost by name */
     uint64_t cursor, walked;
-    bool has_more, has_listed;
+    bool has_more, is_regular;
+    bool has_waiters; /* It has listed a new binding, or a request for a check. */
     struct buf saved_polls; /* this node's parameter */
 };
 
@@ -82,13 +84,29 @@ static void list_objects(struct walk *w, const struct topology *t)
     }
 }
 
+static bool may_have_waiters(const struct walk *w, const struct topology *t)
+{
+    LIST_FOR(&w->runner->migrations.workers, link) {
+        const struct migration_worker *worker = LIST_ITEM(link, struct migration_worker, link);
+        struct slice vhost = slice_str(migration_definition(worker->migration)->vhost);
+        if (link_of(w, vhost) != worker->migration) continue;
+        if (worker->binding_index != migration_binding_index(t, vhost) ||
+            worker->check_request != migration_check_request(t, vhost))
+            return true;
+    }
+    return false;
+}
+
 static void list_topology(struct shard *s, void *arg)
 {
     struct walk *w = arg;
     struct migrations *all = &w->runner->migrations;
     const struct topology *t = topology_of(s);
     /* The time of a listing tells the link which of its own changes the listing has, so an idle cluster is listed too. */
-    if (all->list_ms && all->topology_index == topology_index(t) && w->now_ms < all->list_ms + RELIST_MS) return;
+    bool is_idle = all->list_ms && all->topology_index == topology_index(t);
+    bool is_due = w->is_regular && w->now_ms >= all->list_ms + (is_idle ? RELIST_MS : 0);
+    w->has_waiters = !is_idle && may_have_waiters(w, t);
+    if (!is_due && !w->has_waiters) return;
     all->topology_index = topology_index(t);
     LIST_FOR(&all->workers, link) {
         struct migration_worker *worker = LIST_ITEM(link, struct migration_worker, link);
@@ -96,12 +114,16 @@ static void list_topology(struct shard *s, void *arg)
         if (link_of(w, vhost) != worker->migration) continue;
         worker->binding_index = migration_binding_index(t, vhost);
         migration_begin_listing(worker->migration, topology_index(t), worker->binding_index, w->now_ms);
+        if (worker->check_request == migration_check_request(t, vhost)) continue;
+        worker->check_request = migration_check_request(t, vhost);
+        worker->check_index = topology_index(t);
+        migration_request_check(worker->migration, w->now_ms);
     }
     list_objects(w, t);
     const struct watched_vhost *v;
     for (size_t at = 0; (v = map_str_next(&w->vhosts, &at, NULL));)
         if (v->migration) migration_end_listing(v->migration);
-    w->has_listed = true;
+    all->early_list_ms = w->now_ms + w->walked / EARLY_WALKED_PER_MS;
     all->list_ms = w->now_ms + w->walked / WALKED_PER_MS;
 }
 
@@ -290,10 +312,10 @@ static void count_queues(struct walk *w)
     save_polls(w);
 }
 
-static void watch(struct runner *r, uint64_t nodes, bool counts_anyway)
+static void watch(struct runner *r, uint64_t nodes, bool is_regular)
 {
     struct migrations *all = &r->migrations;
-    struct walk w = {.runner = r, .nodes = nodes, .now_ms = loop_now_ms(r->worker_host.loop)};
+    struct walk w = {.runner = r, .nodes = nodes, .now_ms = loop_now_ms(r->worker_host.loop), .is_regular = is_regular};
     if (!all->plan.count) migration_watch_close(all);
     if (!all->plan.count || !nodes) return;
     struct watched_vhost *vhosts = mem_zalloc(all->plan.count * sizeof *vhosts);
@@ -306,9 +328,9 @@ static void watch(struct runner *r, uint64_t nodes, bool counts_anyway)
         struct watched_vhost *v = map_str_get(&w.vhosts, slice_str(migration_definition(m)->vhost));
         if (v) v->migration = m;
     }
-    if (!list_empty(&all->workers) && w.now_ms >= all->list_ms)
+    if (!list_empty(&all->workers) && w.now_ms >= all->early_list_ms)
         shard_call_any(node_shard(r->node, 0), list_topology, &w);
-    if (w.now_ms >= all->count_ms && (counts_anyway || w.has_listed)) count_queues(&w);
+    if (w.has_waiters || (is_regular && w.now_ms >= all->count_ms)) count_queues(&w);
     map_str_close(&w.vhosts);
     buf_close(&w.saved_polls);
     mem_free(vhosts);

@@ -14,7 +14,7 @@
 
 enum { STATUS_MS = 500, STATUS_BYTES_PER_MS = 300, HOMES_MS = 2000 };
 /* An application makes its bindings one after another, and waits for the link each time. */
-enum { QUICK_TURN_MS = 10, QUICK_TURNS_MS = 1000 /* after the last new binding */ };
+enum { QUICK_TURN_MS = 2, QUICK_TURNS_MS = 1000 /* after the last new binding */ };
 
 static const struct plan_item *item_of(const struct migration_worker *w)
 {
@@ -250,13 +250,17 @@ static void save_progress(struct migration_worker *w)
 {
     struct buf value = {0};
     char name[TOPOLOGY_NAME_MAX];
-    uint64_t index = u64_max(migration_progress_index(w->migration), 1);
-    if (w->stop_ms || (w->bridged_index && w->binding_index <= w->bridged_index)) return;
+    struct migration_progress p = migration_progress(w->migration);
+    p.bridged = u64_max(p.bridged, u64_max(w->saved.bridged, 1));
+    p.checked = u64_max(p.checked, w->saved.checked);
+    bool awaits_proxy = !w->saved.bridged || w->binding_index > w->saved.bridged;
+    bool awaits_check = w->check_index > w->saved.checked;
+    if (w->stop_ms || (!awaits_proxy && !awaits_check)) return;
     w->runner->migrations.quick_until_ms = now_of(w->runner) + QUICK_TURNS_MS;
-    if (index <= w->bridged_index) return;
-    migration_put_bridged(&value, item_of(w)->name, index);
+    if (!(awaits_proxy && p.bridged > w->saved.bridged) && !(awaits_check && p.checked > w->saved.checked)) return;
+    migration_put_bridged(&value, item_of(w)->name, p);
     if (migrations_save(w->runner, migration_bridged_name(slice_str(item_of(w)->upstream), name), buf_slice(&value)))
-        w->bridged_index = index;
+        w->saved = p;
     else w->runner->migrations.quick_until_ms = 0;
     buf_close(&value);
 }
@@ -278,6 +282,7 @@ static void on_quick_turn(void *self)
     struct runner *r = self;
     if (r->stopping) return;
     migration_watch_changes(r, r->migrations.nodes);
+    migration_listing_turn(&r->migrations, now_of(r));
     turn_workers(r);
 }
 

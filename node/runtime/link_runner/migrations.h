@@ -29,7 +29,9 @@ struct migration_worker {
     uint64_t homes, homes_ms; /* a hash of the saved homes, and when they are compared again */
     uint64_t listing_ms;      /* when RabbitMQ is to be listed again */
     uint64_t binding_index;   /* migration_binding_index() at Warren's last listing */
-    uint64_t bridged_index;   /* the saved result of migration_progress_index(); 0: none yet */
+    uint64_t check_request;   /* the same for migration_check_request() */
+    uint64_t check_index;     /* of the first listing that had this request */
+    struct migration_progress saved; /* Its `bridged` is 0 until the first saving. */
 };
 
 struct migrations {
@@ -41,12 +43,13 @@ struct migrations {
     uint64_t quick_until_ms;
     /* migration_watch.c */
     uint64_t topology_index, list_ms, count_ms, polls_ms;
+    uint64_t early_list_ms; /* Not even a new binding brings a listing before this time. */
     struct map_u64 polls; /* struct queue_polls by the ID of the queue */
     uint64_t polls_round;
     /* migration_listing.c */
     struct fetch *fetch;
     struct listing_fetch *fetching;
-    uint64_t fetch_ms; /* There is no request before this time. */
+    uint64_t fetch_ms, early_fetch_ms; /* There is no request before these times; the second holds if clients wait. */
 };
 
 /* --- migrations.c --- */
@@ -72,7 +75,7 @@ void migrations_close(struct runner *r);
 
 /* Tells the links of this cluster's queues. If another node runs a link, tells that node what it cannot see. */
 void migration_watch_turn(struct runner *r, uint64_t nodes);
-/* Does the same only if the topology has changed. */
+/* Does the same only if clients may be waiting for their bindings. */
 void migration_watch_changes(struct runner *r, uint64_t nodes);
 void migration_watch_close(struct migrations *all);
 

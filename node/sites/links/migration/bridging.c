@@ -5,12 +5,39 @@
 
 /* A binding in Warren holds up the replies to later ones for at most this time. */
 enum { BINDING_PATIENCE_MS = 3000 };
+/* After this time, a reader that has left RabbitMQ no longer counts there, even if it has polled. */
+enum { BINDING_MOVE_MS = 90000 };
+enum { PROXY_SPREAD_MS = 1000 }; /* until all nodes have a new proxy in their topology, as a rule */
 
 /* The clients of Warren must not wait for a link that can do nothing for them. */
 static bool can_bind_on_rabbitmq(const struct migration *m)
 {
     return !m->hold && m->definition.management_uri && !m->controls[MIGRATION_RABBITMQ].connection.reason[0] &&
            (m->catalog.listings[MIGRATION_RABBITMQ].number || !m->listing_error[0]);
+}
+
+void migration_request_check(struct migration *m, uint64_t now_ms)
+{
+    m->check.asked_ms = now_ms;
+    m->check.asked_index = m->catalog.listings[MIGRATION_WARREN].index;
+}
+
+bool migration_needs_listing(const struct migration *m)
+{
+    return m->check.listed_index < m->check.asked_index && !m->listing_error[0] && can_bind_on_rabbitmq(m);
+}
+
+void migration_expect_listing(struct migration *m)
+{
+    m->check.begun_index = m->catalog.listings[MIGRATION_WARREN].index;
+}
+
+bool bridging_is_moving(const struct known_binding *b)
+{
+    const struct migration *m = b->queue->migration;
+    const struct binding_side *s = &b->at[MIGRATION_RABBITMQ];
+    return s->listed_ms && !catalog_lists(&m->catalog, s->side, s->listed) && m->check.asked_ms >= s->listed_ms &&
+           m->now_ms < s->listed_ms + BINDING_MOVE_MS;
 }
 
 void bridging_begin(struct migration *m)
@@ -20,7 +47,8 @@ void bridging_begin(struct migration *m)
         .rabbitmq_ms = warren->number ? m->catalog.listings[MIGRATION_RABBITMQ].began_ms : 0,
         .warren_index = warren->index,
         .listed_index = warren->index,
-        .binding_index = m->binding_index ? m->binding_index : warren->index};
+        .binding_index = m->binding_index ? m->binding_index : warren->index,
+        .checked_index = m->listing_error[0] || !can_bind_on_rabbitmq(m) ? warren->index : m->check.listed_index};
 }
 
 /* RabbitMQ's temporary queue of the same name may be gone, because its subscriber has just moved. */
@@ -32,11 +60,27 @@ static bool may_have_moved(const struct binding_side *there, const struct bindin
            (c->listings[s->side].began_ms < here->since_ms || !catalog_lists(c, s->side, s->listed));
 }
 
+/* A client's node asks for the check of a new binding only if the queue has a proxy in Warren. It has none if Warren has
+ * lacked the exchange too. */
+static bool lacks_check(const struct migration *m, const struct known_binding *b)
+{
+    const struct binding_side *own = &b->at[MIGRATION_WARREN];
+    const struct own_object *proxy = &b->queue->at[MIGRATION_WARREN].proxy;
+    if (proxy->exists && proxy->known_ms + PROXY_SPREAD_MS < own->since_ms) return false;
+    return own->absent_ms && m->check.listed_index <= own->absent_index && !m->listing_error[0] &&
+           catalog_lists(&m->catalog, MIGRATION_RABBITMQ, b->at[MIGRATION_RABBITMQ].listed);
+}
+
 static void note_binding_of_warren(struct migration *m, const struct known_binding *b, bool is_done)
 {
     const struct binding_side *own = &b->at[MIGRATION_WARREN];
-    if (m->now_ms >= own->since_ms + BINDING_PATIENCE_MS || !can_bind_on_rabbitmq(m)) return;
-    if (!is_done || !m->catalog.listings[MIGRATION_RABBITMQ].number || may_have_moved(&b->at[MIGRATION_RABBITMQ], own))
+    if (!can_bind_on_rabbitmq(m)) return;
+    if (!is_done && bridging_is_moving(b)) m->progress.checked_index = 0;
+    if (m->now_ms >= own->since_ms + BINDING_PATIENCE_MS) return;
+    bool needs_check = lacks_check(m, b);
+    if (needs_check && m->check.asked_index <= own->absent_index) migration_request_check(m, m->now_ms);
+    if (!is_done || needs_check || !m->catalog.listings[MIGRATION_RABBITMQ].number ||
+        may_have_moved(&b->at[MIGRATION_RABBITMQ], own))
         m->progress.warren_index = u64_min(m->progress.warren_index, own->absent_index);
 }
 

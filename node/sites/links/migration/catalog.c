@@ -318,6 +318,7 @@ static void add_binding(struct catalog *c, enum migration_side side, const struc
     s->binding->source->additions++;
     *(is_of_proxy ? &s->proxy.listed : &s->listed) = l->number;
     if (!is_of_proxy) s->first_hop = first_hop;
+    if (!is_of_proxy) s->listed_ms = l->began_ms;
     if (is_of_proxy || !slice_equal(real.key, real.queue) || queue_is_pair(s->binding->queue)) return;
     /* The link replaces a reply-to by the proxy's name, which servers on the other broker then use as the key. */
     struct migration_name proxy;

@@ -150,6 +150,7 @@ struct known_binding {
         struct known_binding *binding;
         enum migration_side side;
         uint64_t listed, since_ms; /* of the queue's own binding: its last listing, and when it was first seen */
+        uint64_t listed_ms;        /* when that listing began */
         uint64_t absent_ms, absent_index; /* `began_ms` and `index` of the listing before that, or 0 */
         uint64_t first_hop;        /* of a route: the hash of its first binding between exchanges; otherwise 0 */
         struct own_object proxy;

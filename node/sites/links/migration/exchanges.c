@@ -27,13 +27,15 @@ static bool needs_declaration(const struct known_binding *b)
     const struct known_exchange *e = b->source;
     const struct migration *m = e->migration;
     const struct binding_side *own = &b->at[MIGRATION_WARREN];
-    if (!own->absent_ms || e->asked_ms >= own->since_ms || !catalog_lists(&m->catalog, own->side, own->listed))
-        return false;
-    if (m->now_ms >= own->since_ms + MIGRATION_KEEP_MS || m->definition.drain_to != MIGRATION_NEITHER ||
+    bool is_moving = bridging_is_moving(b);
+    uint64_t since_ms = is_moving ? m->check.asked_ms : own->since_ms;
+    if (!is_moving && (!own->absent_ms || b->at[MIGRATION_RABBITMQ].listed)) return false;
+    if (e->asked_ms >= since_ms || !catalog_lists(&m->catalog, own->side, own->listed)) return false;
+    if (m->now_ms >= since_ms + MIGRATION_KEEP_MS || m->definition.drain_to != MIGRATION_NEITHER ||
         !m->catalog.listings[MIGRATION_RABBITMQ].number)
         return false;
     return e->is_standard[MIGRATION_WARREN] && e->declaration.data && !split_begins(e->name, "amq.") &&
-           queue_is_present(&b->queue->at[MIGRATION_WARREN]) && !b->at[MIGRATION_RABBITMQ].listed &&
+           queue_is_present(&b->queue->at[MIGRATION_WARREN]) &&
            (e->is_auto_delete || !exchange_is_present(e, MIGRATION_RABBITMQ));
 }
 

@@ -106,8 +106,9 @@ static void review(struct migration *m)
         for (struct binding_side *s = b->at; s < b->at + MIGRATION_SIDES; s++) bridging_note(s, proxy_steer_binding(s));
         if (is_unused_binding(c, b)) catalog_forget_binding(c, b);
     }
-    m->early_review_ms = m->now_ms + (c->queues.count + c->bindings.count) / MIGRATION_REVIEWS_PER_MS;
-    m->review_ms = u64_max(m->now_ms + MIGRATION_REVIEW_MS, m->early_review_ms);
+    uint64_t reviewed = c->queues.count + c->bindings.count;
+    m->early_review_ms = m->now_ms + reviewed / MIGRATION_EARLY_REVIEWS_PER_MS;
+    m->review_ms = m->now_ms + u64_max(MIGRATION_REVIEW_MS, reviewed / MIGRATION_REVIEWS_PER_MS);
 }
 
 void migration_turn(struct migration *m, uint64_t now_ms)
@@ -147,9 +148,9 @@ bool migration_has_stopped(const struct migration *m)
            lane_is_drained(&m->history.lane);
 }
 
-uint64_t migration_progress_index(const struct migration *m)
+struct migration_progress migration_progress(const struct migration *m)
 {
-    return m->progress.warren_index;
+    return (struct migration_progress){m->progress.warren_index, m->progress.checked_index};
 }
 
 /* --- Reports of the host --- */
@@ -251,6 +252,7 @@ void migration_report_listing(struct migration *m, const struct slice replies[st
     if (!error && listing_read(&m->catalog, replies, began_ms, now_ms, &err)) error = err.text;
     if (listing_has_amqp10_client(replies[LISTING_CONNECTIONS]))
         lane_note_amqp10(&m->lanes[MIGRATION_RABBITMQ], now_ms);
+    if (!error) m->check.listed_index = m->check.begun_index;
     if (!error) unbind_replaced_proxies(m);
     migration_review_soon(m);
     snprintf(m->listing_error, sizeof m->listing_error, "%s", error ? error : "");

@@ -61,6 +61,12 @@ void migration_report_counts(struct migration *m, struct slice queue, const stru
 void migration_report_use(struct migration *m, struct slice queue, bool is_poll, uint64_t now_ms);
 /* Returns true if the link has a use for LISTING_CONNECTIONS. Otherwise that reply may be empty. */
 bool migration_wants_connections(const struct migration *m);
+/* Clients wait for a listing of RabbitMQ that begins after Warren's last one. */
+void migration_request_check(struct migration *m, uint64_t now_ms);
+/* Returns true while that listing is missing, unless the last one has failed. */
+bool migration_needs_listing(const struct migration *m);
+/* Call it before the first request of a listing of RabbitMQ. */
+void migration_expect_listing(struct migration *m);
 /* Takes RabbitMQ's replies to the requests of listing_put_path(). If they failed, `error` says why; otherwise it is NULL. */
 void migration_report_listing(struct migration *m, const struct slice replies[static LISTING_PARTS], const char *error,
                               uint64_t began_ms, uint64_t now_ms);
@@ -69,8 +75,8 @@ void migration_report_listing(struct migration *m, const struct slice replies[st
 
 /* Appends the homes of the queues (direction.h) as canonical JSON. Returns false while they are not known yet. */
 bool migration_homes(const struct migration *m, struct buf *out);
-/* Returns the index of Warren's topology up to which clients need not wait for their bindings (router/migration.h). */
-uint64_t migration_progress_index(const struct migration *m);
+/* Returns up to where clients need not wait for their bindings. */
+struct migration_progress migration_progress(const struct migration *m);
 /* Returns why the link is not running, or NULL if it is. The text is valid until the next turn. */
 const char *migration_failure(const struct migration *m);
 /* Returns a new object in the shape of an item of /api/shovels, without its names. */

@@ -9,6 +9,7 @@
 enum {
     MIGRATION_REVIEW_MS = 250,      /* between two passes over all queues and bindings, ... */
     MIGRATION_REVIEWS_PER_MS = 100, /* ... unless they have more than these on average */
+    MIGRATION_EARLY_REVIEWS_PER_MS = 1000, /* the same while clients or messages may be waiting */
     MIGRATION_COUNT_MS = 1000,      /* between two counts of a queue with traffic, ... */
     MIGRATION_COUNTS_PER_S = 200,   /* ... unless a broker would get more requests than these */
     MIGRATION_KEEP_MS = 30000,      /* An idle flow or an absent queue is forgotten after this time. */
@@ -20,6 +21,14 @@ struct binding_progress {
     uint64_t warren_index;  /* Those that Warren had at this index of its topology have theirs on RabbitMQ. */
     uint64_t listed_index;  /* of Warren's topology */
     uint64_t binding_index; /* Between this index and `listed_index`, Warren has got no binding. */
+    uint64_t checked_index; /* as in struct migration_progress */
+};
+
+/* Clients of Warren ask for a check of RabbitMQ, where they may have deleted their bindings. The indexes are Warren's. */
+struct binding_check {
+    uint64_t asked_ms, asked_index; /* of the last request */
+    uint64_t begun_index;           /* when the last listing of RabbitMQ began */
+    uint64_t listed_index;          /* the same for the last one that has succeeded */
 };
 
 enum { HISTORY_MARKS_MAX = 256 };
@@ -48,6 +57,7 @@ struct migration {
     struct lane lanes[MIGRATION_SIDES]; /* by the side of the source */
     struct catalog catalog;
     struct binding_progress progress;
+    struct binding_check check;
     struct history history;
     uint64_t binding_index; /* migration_binding_index() at Warren's last listing */
     uint64_t charged; /* to the host's budget, for the catalog */
@@ -81,6 +91,8 @@ static inline void migration_review_soon(struct migration *m)
 /* A review calls the first function, and then the second with each result of proxy_steer_binding(). */
 void bridging_begin(struct migration *m);
 void bridging_note(const struct binding_side *s, bool is_done);
+/* Returns true if RabbitMQ has just lost the binding, and a client of Warren may have repeated it since. */
+bool bridging_is_moving(const struct known_binding *b);
 
 /* --- history.c --- */
 

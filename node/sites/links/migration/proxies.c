@@ -279,7 +279,8 @@ static bool is_needed(const struct binding_side *s)
         return !queue_is_pair(b->queue) && queue_is_present(real) && b->queue->at[s->side].proxy.exists;
     /* A proxy that is bound already stays so, because its binding behind that hop may not exist yet. */
     if (!s->proxy.exists && catalog_has_first_hop(c, s)) return false;
-    return needs_messages_from(real, &b->queue->at[s->side], s->listed != 0);
+    bool is_moving = s->side == MIGRATION_RABBITMQ && bridging_is_moving(b);
+    return needs_messages_from(real, &b->queue->at[s->side], s->listed && !is_moving);
 }
 
 static void on_bound(void *subject, const struct control_reply *reply)
