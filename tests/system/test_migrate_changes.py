@@ -13,13 +13,14 @@ import kit
 from migrate_kit import EVERYTHING, PASSWORD, QUORUM, STREAM, pair, path_of
 from places import ROOT
 
+from ctl.migrate.migrate_access import access_risks
 from ctl.migrate.migrate_brokers import Broker, Rabbit
-from ctl.migrate.migrate_changes import change_rabbitmq, change_warren, conflicts
+from ctl.migrate.migrate_changes import change_rabbitmq, conflicts
 from ctl.migrate.migrate_check import Plan
+from ctl.migrate.migrate_clients import must_move_together
 from ctl.migrate.migrate_definitions import Snapshot
 from ctl.migrate.migrate_entries import Entry
-from ctl.migrate.migrate_merge import CREATE, DELETE, FROM_WARREN, Change, Following, History, Merge
-from ctl.migrate.migrate_new_queues import NewQueues
+from ctl.migrate.migrate_merge import CREATE, FROM_WARREN, LEFT_QUEUES_MAX, Change, Following, History, Merge
 
 VERSION_1_0 = "d3352f2d"
 OWN = "warren-migration"
@@ -88,7 +89,7 @@ def test_deleted_queues_stay_on_the_other_broker():
     gone = {**sample(), "queues": [], "bindings": []}
     for is_ending in (False, True):
         merge = merge_of(gone, sample(), is_ending=is_ending)
-        assert (names(merge.doubtful), merge.on_warren, merge.on_rabbitmq, conflicts(merge)) == (["delete orders"], [], [], [])
+        assert (names(merge.doubtful), merge.on_warren, merge.on_rabbitmq, merge.conflicts) == (["delete orders"], [], [], [])
     assert [entry.item["name"] for entry in merge_of(gone, with_figures(messages=1)).in_use] == ["orders"]
     entries = [Entry(kind, sample()[kind][0]) for kind in ("queues", "exchanges", "bindings")]
     from_warren = {entry.key: [*entry.digests, FROM_WARREN] for entry in entries}
@@ -108,61 +109,57 @@ def test_deleted_queues_stay_on_the_other_broker():
             for is_ending in (False, True)] == [1, 0]
 
 
+def test_deleted_queues_do_not_fill_unnoticed():
+    """A queue that one broker has deleted is a risk while it is bound in Warren and has no reader, until that is accepted"""
+    gone = {**sample(), "queues": [], "bindings": []}
+    restored = {change.entry.key: change.base for change in merge_of(sample(), gone).on_warren}
+    for on_rabbitmq, records in ((gone, {}), (sample(), restored)):
+        for figures in ({}, {"messages": 5}, {"tags": [OWN]}):
+            merge = merge_of(on_rabbitmq, with_figures(**figures), records=records, is_ending=True)
+            assert [(one.kind, one.names) for one in conflicts(merge)] == [("changes", ["queue 'orders' in vhost '/'"])], figures
+            assert not merge.on_warren
+        accepted = {**records, **{change.entry.key: change.base for change in merge.filling}}
+        assert not conflicts(merge_of(on_rabbitmq, sample(), records=accepted))
+        for harmless in (with_figures(tags=["app"]), {**sample(), "bindings": []}):
+            assert not conflicts(merge_of(on_rabbitmq, harmless, records=records))
+    assert not conflicts(merge_of(with_figures(tags=["moved back"]), sample(), records=restored))
+
+
 def test_copies_of_short_lived_queues_do_not_fill():
-    """start --follow binds the copy of a new queue only once it is read, and deletes an unused copy after the original"""
+    """start --follow binds the copy of a new queue only once it is read, never deletes one, and bounds their number"""
     def with_job(is_bound=True, **figures):
         document = sample()
         document["queues"].append({**document["queues"][0], "name": "job", **figures})
         document["bindings"] += [{**document["bindings"][0], "destination": "job"}] * is_bound
         return document
 
-    def changes(original, other, following, records=()):
-        merge = merge_of(*((original, other) if is_on_rabbitmq else (other, original)), records=records, following=following)
-        new_queues.note(merge)
+    def merged(original, other, following, records=()):
+        return merge_of(*((original, other) if is_on_rabbitmq else (other, original)), records=records, following=following)
+
+    def changes(*arguments):
+        merge = merged(*arguments)
         assert not (merge.on_rabbitmq if is_on_rabbitmq else merge.on_warren)
         return [f"{action} {entry.kind}" for action, entry, _ in (*merge.on_warren, *merge.on_rabbitmq)]
 
-    def remembered():
-        with unittest.mock.patch("ctl.migrate.migrate_new_queues.RETIRE_S", 0):
-            return new_queues.following(unittest.mock.Mock(**{"call.api.find.return_value": []})).retired
+    def records_of(queues):
+        return {entry.key: [*entry.digests, *([] if is_on_rabbitmq else [FROM_WARREN])] for entry in (Entry("queues", q) for q in queues)}
 
-    job, bridged = Entry("queues", with_job()["queues"][-1]), Following({"/"})
+    bridged, delaying = Following({"/"}), with_job(arguments={"x-message-ttl": 1, "x-dead-letter-exchange": ""})
+    left = [{**sample()["queues"][0], "name": f"done {number}"} for number in range(LEFT_QUEUES_MAX)]
+    littered = {**sample(), "queues": [*sample()["queues"], *left]}
     for is_on_rabbitmq in (True, False):
-        new_queues, copied = NewQueues(), {job.key: [*job.digests, *([] if is_on_rabbitmq else [FROM_WARREN])]}
+        copied, deleted = records_of(with_job()["queues"][-1:]), records_of(left)
         for original, following in ((with_job(), None), (with_job(), Following({"other"})),
-                                    (with_job(), bridged._replace(troubled={("/", "job")})),
-                                    (with_job(arguments={"x-message-ttl": 1, "x-dead-letter-exchange": ""}), bridged)):
+                                    (with_job(), bridged._replace(troubled={("/", "job")})), (delaying, bridged)):
             assert changes(original, sample(), following) == ["create queues", "create bindings"]
-        assert changes(with_job(), with_job(False, tags=["app"]), bridged, copied) == ["create bindings"] and not remembered()
+        assert changes(with_job(), with_job(False, tags=["app"]), bridged, copied) == ["create bindings"]
         assert changes(with_job(), sample(), bridged) == ["create queues"]
         assert changes(with_job(), with_job(False), bridged, copied) == changes(sample(), with_job(False), bridged, copied) == []
-        retired = Following({"/"}, remembered())
-        assert changes(sample(), with_job(False), retired, copied) == ["delete queues"]
-        for needed in (with_job(), with_job(False, messages=1)):
-            assert changes(sample(), needed, retired, copied) == []
-        assert changes(sample(), sample(), retired, copied) == [] and not remembered()
-
-
-def test_exchanges_of_new_queues_wait():
-    """An exchange whose bindings were withheld outlives its original by a minute, counted from when the deletion was seen"""
-    def deleted(original, now):
-        with unittest.mock.patch("time.monotonic", return_value=now):
-            following = new_queues.following(unittest.mock.Mock(**{"call.api.find.return_value": []}))._replace(bridged={"/"})
-            merge = merge_of(*((original, other) if is_on_rabbitmq else (other, original)), records=records, following=following)
-            new_queues.note(merge)
-        return names([*merge.on_warren, *merge.on_rabbitmq])
-
-    other = sample()
-    other["queues"].append({**other["queues"][0], "name": "job"})
-    other["exchanges"] += [{**other["exchanges"][0], "name": name} for name in ("front", "jobs")]
-    other["bindings"].append({**other["bindings"][0], "source": "front", "destination": "jobs", "destination_type": "exchange"})
-    bound = {**other, "bindings": [*other["bindings"], {**other["bindings"][0], "source": "jobs", "destination": "job"}]}
-    entries = [Entry(kind, item) for kind in ("queues", "exchanges", "bindings") for item in other[kind] if item not in sample()[kind]]
-    for is_on_rabbitmq in (True, False):
-        new_queues = NewQueues()
-        records = {entry.key: [*entry.digests, *([] if is_on_rabbitmq else [FROM_WARREN])] for entry in entries}
-        assert deleted(bound, 0) == deleted(sample(), 1000) == deleted(sample(), 1059) == []
-        assert deleted(sample(), 1060) == ["delete front", "delete job", "delete jobs"]
+        assert changes(with_job(), {**littered, "queues": littered["queues"][:-1]}, bridged, deleted) == ["create queues"]
+        assert changes(with_job(), littered, bridged, deleted) == []
+        assert [entry.item["name"] for entry in merged(with_job(), littered, bridged, deleted).put_off] == ["job"]
+        for original, following in ((with_job(), None), (delaying, bridged)):
+            assert changes(original, littered, following, deleted) == ["create queues", "create bindings"]
 
 
 def test_bindings_of_moved_consumers_stay():
@@ -176,13 +173,13 @@ def test_bindings_of_moved_consumers_stay():
         retired = merge_of({**unbound, "exchanges": []}, with_figures(**figures))
         assert (names(retired.doubtful), retired.on_warren) == ([] if is_read else ["delete shop"], []), figures
         returned = merge_of(with_figures(**figures), unbound, records=from_warren)
-        assert not returned.withdrawals() and returned.differing, figures
+        assert not returned.on_rabbitmq and returned.differing, figures
     rollback = unittest.mock.Mock(merge=merge_of(unbound, sample()), document=sample(), present=unbound, findings=[])
     assert not Plan._to_rabbitmq(rollback)["bindings"], "an application that moves back binds again by itself"
 
 
-def test_exchanges_that_lead_to_a_queue_stay():
-    """An exchange that one broker has deleted stays on the other if it leads to a queue, also through other exchanges"""
+def test_deleted_exchanges_stay():
+    """An exchange that one broker has deleted stays on the other, where an application may be about to bind it"""
     chained, bare = sample(), {**sample(), "exchanges": [], "bindings": []}
     chained["exchanges"].append({**chained["exchanges"][0], "name": "front"})
     chained["bindings"] += [{**chained["bindings"][0], "source": source, "destination": destination, "destination_type": "exchange"}
@@ -191,15 +188,42 @@ def test_exchanges_that_lead_to_a_queue_stay():
     merge = merge_of(bare, chained, records=copied)
     assert (names(merge.doubtful), merge.on_warren) == (["delete front", "delete shop"], [])
     idle = {**chained, "queues": [], "bindings": chained["bindings"][1:]}
-    assert names(merge_of({**bare, "queues": []}, idle, records=copied).on_warren) == ["delete front", "delete shop"]
+    assert names(merge_of({**bare, "queues": []}, idle, records=copied).doubtful) == ["delete front", "delete shop"]
     read = {**chained, "queues": [{**queue, "tags": ["app"]} for queue in chained["queues"]]}
     for on_rabbitmq in (bare, {**chained, "bindings": sample()["bindings"]}):
         merge = merge_of(on_rabbitmq, read, records=copied)
         assert (len(merge.in_use), conflicts(merge), merge.on_warren) == (2, [], []), "what a moved consumer uses is no conflict"
     entries = [Entry(kind, item) for kind in ("queues", "exchanges", "bindings") for item in chained[kind] if item.get("durable", True)]
     from_warren = {entry.key: [*entry.digests, FROM_WARREN] for entry in entries}
-    assert not merge_of(chained, bare, records=from_warren).withdrawals()
-    assert len(merge_of(idle, {**bare, "queues": []}, records=from_warren).withdrawals()) == 2
+    assert not merge_of(chained, bare, records=from_warren).on_rabbitmq
+    merge = merge_of(idle, {**bare, "queues": []}, records=from_warren)
+    assert (len([entry for entry in merge.abandoned if entry.kind == "exchanges"]), merge.on_rabbitmq) == (2, [])
+
+
+def test_users_who_could_read_proxies():
+    """It is a risk if a user could read a proxy but not its queue, or could evade its topic permissions"""
+    def is_risk(pattern, topics=None, tags=()):
+        api, permission = Listings(sample()), {"vhost": "/", "user": "app"}
+        api.replies |= {"users": [{"name": "app", "tags": list(tags)}], "permissions": [{**permission, "read": pattern}],
+                        "topic-permissions": [{**permission, "read": topics}] * (topics is not None)}
+        found = access_risks(Rabbit(api, None, [], None), {"/"}, {("/", "orders"): {}}, {("/", "secret"): {}})
+        assert [(one.kind, one.names) for one in found] in ([], [("access", ["'app' in vhost '/'"])])
+        return bool(found)
+
+    assert not any(map(is_risk, (".*", "", "^$", "^orders$", "orders", r"^(amq\.gen.*|orders)$")))
+    assert all(map(is_risk, ("^(?!secret)", "queue", "^w", r"^(?!amq\.)", r"\Qa")))
+    assert is_risk(".*", "^public") and is_risk(".*", "") and not is_risk(".*", ".*") and not is_risk(".*", "^public", ["administrator"])
+    assert not is_risk("orders", "^public") and not is_risk(r"^(?!warren-migration\.)", "^public")
+
+
+def test_exchanges_of_late_messages_are_named():
+    """check and status name the exchanges whose dead letters or delayed messages a new binding on RabbitMQ can miss"""
+    api = Listings(sample())
+    api.replies["exchanges"] = [{"vhost": "/", "name": name, "type": kind} for name, kind in
+                                (("", "direct"), ("shop", "topic"), ("dead", "topic"), ("later", "x-delayed-message"))]
+    queues = {("/", name): {"vhost": "/", "arguments": {"x-dead-letter-exchange": name}} for name in ("", "dead")}
+    note, = must_move_together(Rabbit(api, None, [], None), Broker("Warren", api, None), {}, queues)
+    assert "dead letters" in note.text and note.names == ["'dead' in vhost '/'", "'later' in vhost '/'"]
 
 
 def test_parts_of_a_user():
@@ -305,10 +329,10 @@ def check_carried_over(warren):
     assert get("/api/global-parameters/changed")["value"] == 200
     for kind in ("policies", "operator-policies"):
         assert [(one["name"], one["definition"]) for one in get(f"/api/{kind}")] == [("changed", {"max-length": 20})]
-    assert not any(find(f"/api/{path}") for path in ("users/leaver", "global-parameters/deleted", "exchanges/%2F/unbound", "vhosts/unused"))
+    assert not any(find(f"/api/{path}") for path in ("users/leaver", "global-parameters/deleted", "vhosts/unused"))
     assert get("/api/queues/%2F/redeclared")["arguments"]["x-max-length"] == 5 and get("/api/exchanges/%2F/retyped")["type"] == "direct"
     assert (bound_keys(warren, "shop"), bound_keys(warren, "retyped")) == (["a/b c~", "kept"], ["key"])
-    assert bound_keys(warren, "retired") == ["key"]
+    assert bound_keys(warren, "retired") == ["key"] and find("/api/exchanges/%2F/unbound")
     assert find("/api/queues/%2F/unused") and find("/api/queues/%2F/filled") and find("/api/queues/filled/only%20here")
 
 
@@ -319,7 +343,7 @@ def new_objects_reach_rabbitmq(both):
     for queue, arguments in (("moved", QUORUM), ("short-lived", {}), ("expiring", {"x-expires": 3600000}), ("clicks", STREAM)):
         warren.fill(queue, [b"of Warren"] if queue == "clicks" else [], arguments)
         warren.api.post(f"/api/bindings/%2F/e/moved/q/{queue}", {"routing_key": queue})
-    assert "refused to declare or delete these definitions of Warren: exchange 'late'" in both.migrate("start")
+    assert "refused to declare these definitions of Warren: exchange 'late'" in both.migrate("start")
     assert bound_keys(rabbit, "moved") == ["clicks", "moved", "short-lived"]
     assert rabbit.api.get("/api/queues/%2F/moved")["type"] == "quorum"
     with rabbit.connected() as connection:
@@ -379,31 +403,6 @@ def a_binding_replaces_its_proxy(rabbit):
         rabbit.api.delete(path_of("queues", "/", queue))
 
 
-def what_came_into_use_is_not_deleted(both):
-    """The merge has decided on these deletions just before an application came."""
-    for side in (both.rabbit, both.warren):
-        queues = [{"vhost": "/", "name": f"{use} {kind}", "durable": True, "auto_delete": False, "arguments": {"x-queue-type": kind}}
-                  for use in ("filled", "bound", "unused") for kind in ("classic", "quorum")]
-        exchange = {"vhost": "/", "name": "bound", "type": "fanout", "durable": True, "auto_delete": False}
-        side.api.put(path_of("exchanges", "/", "bound"), exchange)
-        for queue in queues:
-            side.fill(queue["name"], [b"kept"] * queue["name"].startswith("filled"), queue["arguments"])
-            if queue["name"].startswith("bound"):
-                side.api.post(path_of("bindings", "/", "e", "bound", "q", queue["name"]), {})
-        entries = [Entry("exchanges", exchange), *(Entry("queues", queue) for queue in queues)]
-        changes = [Change(DELETE, entry, None) for entry in entries]
-        if side is both.rabbit:
-            rabbit = Rabbit(side.api, None, [f"amqp://127.0.0.1:{side.amqp_port}"], None)
-            change_rabbitmq(rabbit, unittest.mock.Mock(), changes)
-        else:
-            with unittest.mock.patch("ctl.migrate.migrate_changes.Store"):
-                change_warren(unittest.mock.Mock(api=side.api), changes, {}, {})
-        for entry in entries:
-            path = path_of(entry.kind, "/", entry.item["name"])
-            assert bool(side.api.find(path)) != entry.item["name"].startswith("unused"), f"{side.name}: {entry.label()}"
-            side.api.find_and_delete(path)
-
-
 def risky_policy_delays_no_revocation(both):
     """Without the policy `shield`, the stricter one below it applies to the messages in Warren."""
     rabbit, warren = both.rabbit, both.warren
@@ -435,9 +434,10 @@ def changes(version):
     with pair(version) as both:
         rabbit, warren = both.rabbit, both.warren
         a_binding_replaces_its_proxy(rabbit)
-        what_came_into_use_is_not_deleted(both)
         create_definitions(rabbit)
-        both.migrate("start", *both.source)
+        for step in ("check", "start"):
+            assert "read permissions: 'billing' in vhost '/'\n" in both.migrate(step, *both.source, fails=True)
+        both.migrate("start", *both.source, "--accept", "access")
         warren.api.put("/api/permissions/filled/guest", EVERYTHING)
         status = both.status()
         assert not status["changes"] and not status["conflicts"], status

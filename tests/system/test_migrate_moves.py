@@ -63,7 +63,7 @@ def a_new_queue_on_rabbitmq_misses_nothing(both):
 
 
 def copies_of_deleted_queues_do_not_fill(both):
-    """Returns the paths of the copies, which the command deletes a minute later."""
+    """Returns the paths of the copies, which stay unbound."""
     paths = []
     for own, other in ((both.rabbit, both.warren), (both.warren, both.rabbit)):
         queue = f"job on {own.name}"
@@ -161,7 +161,7 @@ def rollback_waits_for_subscribers(both):
 
 def moves(version, folder):
     with pair(version) as both:
-        for queue in ("leaving", "unbound"):
+        for queue in ("leaving", "unbound", "dropped"):
             declare(both.rabbit, queue)
         both.migrate("start", *both.source)
         new_subscriber_hears(both.rabbit, both.warren, "first")
@@ -172,11 +172,14 @@ def moves(version, folder):
             a_queue_deleted_in_warren_stays_on_rabbitmq(both, await_line)
             a_late_limit_reaches_the_proxy(both)
             celery_pings_the_other_broker(both, folder)
-            kit.wait_for("the copies are deleted", lambda: not any(side.api.find(path) for side in (both.rabbit, both.warren)
-                                                                   for path in copies), 2 * NOTICE_S, 1)
+            assert all(side.api.find(path) for side, path in zip((both.warren, both.rabbit), copies))
         both.rabbit.api.delete("/api/bindings/%2F/e/amq.direct/q/unbound/unbound")
         both.await_no_clients(both.rabbit)
-        output = both.migrate("finish")
+        both.rabbit.api.delete("/api/queues/%2F/dropped")
+        assert "accept that they stay: queue 'dropped' in vhost '/'\n" in both.migrate("finish", fails=True)
+        both.warren.api.delete("/api/queues/%2F/dropped")
+        assert "accept that they stay: queue 'forgotten'" in both.migrate("finish", fails=True)     # Its message has brought it back.
+        output = both.migrate("finish", "--accept", "changes")
         assert "stay in Warren" in output and "no message is left" in output, output
         both.assert_no_migration()
         assert kit.bodies_of(both.warren.take("forgotten", 1)) == [b"kept"] and not both.warren.api.find("/api/queues/%2F/retired")

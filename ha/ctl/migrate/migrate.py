@@ -13,11 +13,11 @@ from ..cli.outcome import DATA, BadUsage, Failure
 from ..client.api import Api, login_of, without_password
 from ..commands import OWN, command
 from ..topology import definitions
-from . import migrate_changes, migrate_check, migrate_clients, migrate_link, migrate_outages
+from . import migrate_access, migrate_changes, migrate_check, migrate_clients, migrate_link, migrate_outages
 from .migrate_brokers import Broker, Item, Rabbit, is_stream, length_of, named
 from .migrate_findings import CONFLICT, NOTE, RISK, RISK_KINDS, Finding, about
 from .migrate_finish import Ending
-from .migrate_new_queues import NewQueues
+from .migrate_merge import Following
 from .migrate_state import ACCEPTED, MAIN, TO_RABBITMQ, TO_WARREN, Store
 from .migrate_status import Status
 from .migrate_steps import Migration, make_plan, source_api
@@ -106,6 +106,14 @@ def outage_risks(plan: migrate_check.Plan, rabbit: Rabbit, state: Item | None) -
             *([] if state else migrate_outages.node_risks(rabbit))]
 
 
+def access_risks(plan: migrate_check.Plan, rabbit: Rabbit, store: Store) -> list[Finding]:
+    """They are only notes for the vhosts that have a link already, because a refusal would not remove its proxies."""
+    linked = {link["vhost"] for link in store.listing(migrate_link.LINK).values()}
+    new, old = (migrate_access.access_risks(rabbit, vhosts, plan.queues, plan.target_queues) if vhosts else []
+                for vhosts in (set(plan.vhosts) - linked, set(plan.vhosts) & linked))
+    return [*new, *(finding._replace(severity=NOTE) for finding in old)]
+
+
 def prepare(call: Call, direction: str) -> tuple[Migration, migrate_check.Plan]:
     """Checks everything, and only then records the migration or its new direction."""
     state = read_state(call)
@@ -122,7 +130,7 @@ def prepare(call: Call, direction: str) -> tuple[Migration, migrate_check.Plan]:
     if direction == TO_WARREN and state:
         plan.findings += returned_streams(Migration(call, state), plan)
     if direction == TO_WARREN or not state:
-        plan.findings += outage_risks(plan, rabbit, state)
+        plan.findings += [*outage_risks(plan, rabbit, state), *access_risks(plan, rabbit, Store(call))]
     plan.findings += migrate_check.connection_risks(plan, rabbit, Store(call), direction == TO_WARREN)
     notes = migrate_changes.change_logins(call, plan.merge) if state else []
     outcome = "\n".join([*(note.line() for note in notes), "Nothing else was changed." if notes else "Nothing was changed."])
@@ -153,7 +161,7 @@ def check(call: Call) -> Report:
     if state:
         plan.findings += returned_streams(Migration(call, state), plan)
     findings = [*plan.findings, *migrate_check.disk_risks(needed, warren), *migrate_check.connection_risks(plan, rabbit, Store(call), True),
-                *outage_risks(plan, rabbit, state), *migrate_outages.pause_notes(plan.queues),
+                *outage_risks(plan, rabbit, state), *access_risks(plan, rabbit, Store(call)), *migrate_outages.pause_notes(plan.queues),
                 *(finding._replace(severity=NOTE) for finding in migrate_changes.conflicts(plan.merge)),
                 *migrate_changes.remarks(plan.merge, True), *migrate_check.differences(plan, rabbit, warren), *unknown,
                 *(migrate_link.listing_notes(migrate_link.statuses(Store(call))) or migrate_check.address_notes(rabbit, warren))]
@@ -191,18 +199,18 @@ def start(call: Call) -> Report:
 
 def follow(migration: Migration, shown: list[Finding]) -> None:
     """Keeps the definitions and streams up to date, also through outages of either broker. It prints only findings that are new."""
-    said, new_queues = None, NewQueues()
+    said = None
     while True:
         time.sleep(FOLLOW_INTERVAL_S)
         migration.notes = []
         try:
             if not migration.is_current():
                 return
-            plan = migration.plan(new_queues.following(migration.store))
-            new_queues.note(plan.merge)
+            plan = migration.plan(Following(*migrate_link.serving(migration.store)))
             plan.findings += migrate_check.connection_risks(plan, migration.rabbit, migration.store, True)
             migration.apply(plan)
-            findings, said = [*definition_notes(migration, plan), *outage_risks(plan, migration.rabbit, migration.state)], None
+            findings, said = [*definition_notes(migration, plan), *outage_risks(plan, migration.rabbit, migration.state),
+                              *access_risks(plan, migration.rabbit, migration.store)], None
             shown, new = findings, [finding for finding in findings if finding not in shown]
         except Failure as failure:
             if failure.text != said:

@@ -5,18 +5,17 @@ import typing
 
 from ..cli.call import Call
 from ..cli.outcome import Refused
-from ..client.api import Api, path_of, quote
+from ..client.api import Api, path_of
 from ..topology import definitions
-from .migrate_brokers import Item, Rabbit, is_link_consumer, is_link_object, key_of
-from .migrate_entries import KINDS, LOGINS, USER_LIMITS, VHOST_LIMITS, Entry, document_of, fingerprint
+from .migrate_brokers import Item, Rabbit, is_link_consumer, key_of
+from .migrate_entries import KINDS, LOGINS, USER_LIMITS, VHOST_LIMITS, Entry, document_of
 from .migrate_findings import NOTE, Finding, about, risk
 from .migrate_link import proxy_bindings
-from .migrate_merge import CHANGE, CREATE, DELETE, Change, Merge, Updates
+from .migrate_merge import CHANGE, CREATE, DELETE, LEFT_QUEUES_MAX, Change, Merge, Updates
 from .migrate_state import Store
 
 NO_NAME = "^$"      # a policy's pattern that matches no queue
 CONFLICTS = "changes"   # the kind of risk
-IN_USE = "an application has begun to use it"
 # The HTTP API's path of each kind, and the members that follow it.
 PATHS = {"users": ("users", "name"), "vhosts": ("vhosts", "name"), USER_LIMITS: ("user-limits", "user", "name"),
          VHOST_LIMITS: ("vhost-limits", "vhost", "name"), "permissions": ("permissions", "vhost", "user"),
@@ -44,7 +43,7 @@ def change_warren(call: Call, changes: list[Change], document: Item, settled: Up
     replaced = [entry for action, entry, _ in changes if action == CHANGE and entry.kind in ("queues", "exchanges")]
     deleted = [entry for action, entry, _ in changes if action == DELETE]
     # Logins go first, so that no failure of another change leaves them valid.
-    _delete_in_warren(call.api, [*replaced, *(entry for entry in deleted if entry.kind in LOGINS)], refusals, replaced)
+    _delete_in_warren(call.api, [*replaced, *(entry for entry in deleted if entry.kind in LOGINS)], refusals)
     if definitions.total_of(document):
         definitions.send(call, document)
     for action, entry, _ in changes:
@@ -72,38 +71,35 @@ def change_logins(call: Call, merge: Merge) -> list[Finding]:
 def change_rabbitmq(rabbit: Rabbit, store: Store, changes: list[Change]) -> list[Finding]:
     """Declares Warren's new objects on RabbitMQ one by one, because RabbitMQ may lack a feature that one of them needs."""
     done, refusals = [], []
-    bindings = [entry.item for action, entry, _ in changes if action == CREATE and entry.kind == "bindings"]
+    bindings = [entry.item for _, entry, _ in changes if entry.kind == "bindings"]
     proxies = functools.cache(lambda: proxy_bindings(rabbit, bindings))     # The link needs the exchanges first.
     for change in changes:
         try:
-            if change.action == CREATE:
-                replaced = proxies().get(change.entry.key, ()) if change.entry.kind == "bindings" else ()
-                _declare(rabbit.api, change.entry)
-                for path in replaced:
-                    rabbit.api.find_and_delete(path)
-            elif not _delete_on_rabbitmq(rabbit, change.entry):
-                refusals.append(f"{change.entry.label()} ({IN_USE})")
-                continue
+            replaced = proxies().get(change.entry.key, ()) if change.entry.kind == "bindings" else ()
+            _declare(rabbit.api, change.entry)
+            for path in replaced:
+                rabbit.api.find_and_delete(path)
             done.append(change)
         except Refused as refused:
             refusals.append(f"{change.entry.label()} ({refused.text})")
     store.update_base({change.entry.key: change.base for change in done})
     return [*about(NOTE, "declared on RabbitMQ, as in Warren", _labels(done, CREATE)),
-            *about(NOTE, "deleted on RabbitMQ, as in Warren", _labels(done, DELETE)),
-            *about(NOTE, "RabbitMQ has refused to declare or delete these definitions of Warren", refusals)]
+            *about(NOTE, "RabbitMQ has refused to declare these definitions of Warren", refusals)]
 
 
 def conflicts(merge: Merge) -> list[Finding]:
     """Returns the changes on RabbitMQ that only the operator can decide about."""
     return [*risk(CONFLICTS, "these definitions are in conflict, because they were changed or deleted on RabbitMQ and also changed in "
                              "Warren, where they stay valid; make them equal, or accept Warren's", _labels(merge.conflicts)),
+            *risk(CONFLICTS, "these queues were deleted on one broker, but Warren has them, bound and without a reader, so they would keep "
+                             "filling; delete them on both brokers, or accept that they stay", _labels(merge.filling)),
             *risk(CONFLICTS, "these users were changed or deleted on RabbitMQ, but stay valid in Warren, because you would be locked out; "
                              "repeat the command as another administrator of Warren", _labels(merge.protected))]
 
 
 def accept_conflicts(store: Store, merge: Merge) -> None:
     """Records RabbitMQ's changes as seen, so that Warren keeps its definitions until RabbitMQ changes them again."""
-    store.update_base({change.entry.key: change.base for change in (*merge.conflicts, *merge.protected)})
+    store.update_base({change.entry.key: change.base for change in (*merge.conflicts, *merge.filling, *merge.protected)})
 
 
 def remarks(merge: Merge, is_forward: bool) -> list[Finding]:
@@ -123,6 +119,9 @@ def remarks(merge: Merge, is_forward: bool) -> list[Finding]:
                          "delete them in Warren too if they are not needed", _labels(merge.doubtful if is_forward else [])),
             *about(NOTE, "these were deleted in Warren, but stay on RabbitMQ, because an application that has moved back may have declared "
                          "them again; delete them on RabbitMQ too if they are not needed", (entry.label() for entry in merge.abandoned)),
+            *about(NOTE, f"these new queues are not copied, because their vhost has {LEFT_QUEUES_MAX} copies of deleted queues, so the "
+                         "other broker reaches them only by bindings and reply_to; delete those copies, or run migrate start",
+                   (entry.label() for entry in merge.put_off)),
             *about(NOTE, "RabbitMQ does not list these definitions, but a part of it is down, so they are not deleted in Warren",
                    (entry.label() for entry in merge.postponed))]
 
@@ -130,7 +129,7 @@ def remarks(merge: Merge, is_forward: bool) -> list[Finding]:
 def pending(merge: Merge, is_forward: bool) -> list[Item]:
     """Describes the changes that the next step would make."""
     sides = {"Warren": merge.on_warren if is_forward else merge.login_changes(),
-             "RabbitMQ": merge.on_rabbitmq if is_forward else merge.withdrawals()}
+             "RabbitMQ": merge.on_rabbitmq if is_forward else []}
     return [{"broker": broker, "action": action, "definition": entry.label()}
             for broker, changes in sides.items() for action, entry, _ in changes]
 
@@ -156,44 +155,14 @@ def _declare(api: Api, entry: Entry) -> None:
     api.call("POST" if entry.kind == "bindings" else "PUT", _path(entry), body)
 
 
-def _delete(api: Api, entry: Entry, query: str = "") -> None:
-    if entry.kind != "bindings":
-        api.find_and_delete(_path(entry) + query)
-        return
-    for binding in api.find(_path(entry)) or []:
-        if fingerprint("bindings", binding) == entry.key:
-            api.find_and_delete(f"{_path(entry)}/{quote(binding['properties_key'])}")
-
-
-def _is_bound(api: Api, entry: Entry) -> bool:
-    """Returns True if a queue has a binding now, or an exchange has one to a queue. The merge's listing can be seconds old."""
-    if entry.kind not in ("queues", "exchanges"):
-        return False
-    bindings = api.find(_path(entry) + ("/bindings" if entry.kind == "queues" else "/bindings/source")) or []
-    return any(one["source"] and one["destination_type"] == "queue" and not is_link_object(one) for one in bindings)
-
-
-def _delete_on_rabbitmq(rabbit: Rabbit, entry: Entry) -> bool:
-    """Returns False if it is in use. RabbitMQ's statistics lag, and it deletes a quorum queue only without conditions."""
-    is_queue = entry.kind == "queues"
-    is_quorum = is_queue and entry.item["arguments"].get("x-queue-type") == "quorum"
-    if (is_quorum and rabbit.count([key_of(entry.item)]).get(key_of(entry.item)) != (0, 0)) or _is_bound(rabbit.api, entry):
-        return False
-    _delete(rabbit.api, entry, "?if-empty=true&if-unused=true" if is_queue and not is_quorum else "")
-    return True
-
-
-def _delete_in_warren(api: Api, entries: list[Entry], refusals: dict[str, str], replaced: typing.Collection[Entry] = ()) -> None:
-    """Warren itself refuses to delete a queue that has got a message or a consumer since the merge. The `replaced` can be bound."""
+def _delete_in_warren(api: Api, entries: list[Entry], refusals: dict[str, str]) -> None:
+    """Warren itself refuses to delete a queue that has got a message or a consumer since the merge."""
     linked = {key_of(one["queue"]) for one in api.get("/api/consumers") if is_link_consumer(one)} \
         if any(entry.kind == "queues" for entry in entries) else set()
     for entry in sorted(entries, key=lambda entry: -KINDS.index(entry.kind)):
-        if entry not in replaced and _is_bound(api, entry):
-            refusals[entry.key] = f"{entry.label()} ({IN_USE})"
-            continue
         try:
-            is_queue = entry.kind == "queues"
-            _delete(api, entry, "" if not is_queue else "?if-empty=true" + ("" if key_of(entry.item) in linked else "&if-unused=true"))
+            query = "" if entry.kind != "queues" else "?if-empty=true" + ("" if key_of(entry.item) in linked else "&if-unused=true")
+            api.find_and_delete(_path(entry) + query)
         except Refused as refused:
             if entry.kind in LOGINS or refused.status not in (400, 403, 409, 412):
                 raise

@@ -5,7 +5,7 @@ import re
 import typing
 
 from ..client.api import path_of
-from .migrate_brokers import LINK_PREFIX, MQTT_QUEUES, Broker, Item, Key, Rabbit, is_link_consumer, is_stream, key_of, named
+from .migrate_brokers import LINK_PREFIX, MQTT_QUEUES, Broker, Item, Key, Rabbit, is_link_consumer, is_stream, key_of, named, setting_of
 from .migrate_entries import GENERATED_NAMES
 from .migrate_findings import NOTE, Finding, about, risk
 
@@ -59,6 +59,9 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
                      "such as ping, a --timeout of 10 s or more if they ask these workers from the other broker",
                with_readers(key for key in temporary[0] | temporary[1] if key[1].endswith(".celery.pidbox") and
                             not key[1].endswith(".reply.celery.pidbox"))),
+        *about(NOTE, "a new binding on RabbitMQ misses Warren's dead letters and delayed messages for some seconds, so subscribers that "
+                     "bind to these exchanges while they run must move before or with the services that cause such messages",
+               map(named, _late_exchanges(rabbit, [*on_rabbitmq.values(), *on_warren.values()]))),
         *about(NOTE, "both brokers have these temporary queues, which are not bridged, so their publishers and consumers must move "
                      "together", with_readers(temporary[0] & temporary[1])),
         *about(NOTE, "a broker does not have the other one's MQTT sessions, so these clients must subscribe again when they move",
@@ -79,6 +82,13 @@ def cannot_republish(rabbit: Rabbit) -> list[Finding]:
                        "publishers",
                  (named((one["vhost"], one["user"])) for one in rabbit.listing("/api/permissions")
                   if (one["vhost"], one["user"]) in connected and is_denied(one)))
+
+
+def _late_exchanges(rabbit: Rabbit, queues: list[Item]) -> set[Key]:
+    """Returns the dead-letter and delaying exchanges. Warren's history lacks what they route, unless a client has just published it."""
+    targets = {(queue["vhost"], setting_of(queue, "dead-letter-exchange")) for queue in queues}
+    return {key_of(one) for one in rabbit.listing("/api/exchanges?disable_stats=true&columns=name,vhost,type")
+            if one["name"] and (key_of(one) in targets or one["type"] == "x-delayed-message")}
 
 
 def _readers(broker: Broker, queues: dict[Key, Item]) -> typing.Iterator[tuple[Key, str, bool]]:

@@ -63,6 +63,12 @@ def statuses(store: Store) -> dict[str, Item]:
     return {status["name"]: status for status in store.call.api.find(path_of("shovels", OWN_NAME)) or []}
 
 
+def serving(store: Store) -> tuple[set[str], set[Key]]:
+    """Returns the vhosts whose links can bind proxies, and the queues for which those links report a problem."""
+    links = {link["migrated_vhost"]: link for link in statuses(store).values() if link.get("has_listing") and link["state"] == "running"}
+    return set(links), {(vhost, name) for vhost, link in links.items() for name, queue in link["queues"].items() if queue.get("problem")}
+
+
 def expiring_queues(warren: Api) -> set[Key]:
     """Returns the unused queues that the links leave to expire. A count or a declaration on RabbitMQ would renew them."""
     return {(link["migrated_vhost"], name) for link in warren.find(path_of("shovels", OWN_NAME)) or []

@@ -3,6 +3,7 @@
 It is a three-way merge. The base is what RabbitMQ had at the last copy of each definition, so a broker has changed a definition if
 it differs from the base."""
 
+import collections
 import functools
 import typing
 
@@ -16,7 +17,9 @@ CREATE, CHANGE, DELETE = "create", "change", "delete"
 OWN = ["own"]           # Warren had the object before its vhost was migrated.
 FROM_WARREN = "warren"  # The migration has declared the object on RabbitMQ.
 KEPT = "kept"           # RabbitMQ has deleted it while it had clients in Warren. It stays, also while they reconnect.
+RESTORED = "restored"   # The migration has created the queue again after it was deleted in Warren.
 BRIDGED_TYPES = ("direct", "topic", "fanout", "headers")    # of exchanges at which a proxy gets exactly its queue's messages
+LEFT_QUEUES_MAX = 500   # copies of deleted queues in a vhost, from which on start --follow copies no new queue that a proxy can serve
 NAME_MAX = 255          # bytes of a queue's name
 
 Base = dict[str, list[str]]
@@ -38,19 +41,17 @@ class History(typing.NamedTuple):
 
 
 class Following(typing.NamedTuple):
-    """What only `start --follow` tells a merge (migrate_new_queues.py)."""
+    """What only `start --follow` tells a merge. With it, new queues are left to the links as far as possible."""
 
     bridged: typing.Collection[str] = ()    # the vhosts whose links bind proxies
-    retired: typing.Collection[str] = ()    # the keys of queues that were deleted a while ago, with their withheld bindings
     troubled: typing.Collection[Key] = ()   # the queues for which a link reports a problem, such as a proxy that was refused
-    spared: typing.Collection[str] = ()     # the keys of exchanges that had withheld bindings a moment ago
 
 
 class Merge:
     """The changes that are due. `administrator` is the user who runs the command, if Warren knows one.
 
-    A deleted queue stays on the other broker, unless it is retired. An application that deletes its queue when it stops can have
-    declared it there, which leaves no trace. `is_ending` says that RabbitMQ must not keep any message."""
+    A deleted queue, exchange or binding stays on the other broker. An application that deletes it when it stops can have declared it
+    there, which leaves no trace. `is_ending` says that RabbitMQ must not keep any message."""
 
     def __init__(self, history: History, rabbit: Snapshot, warren: Snapshot, administrator: str | None, is_ending: bool = False,
                  following: Following | None = None) -> None:
@@ -61,6 +62,7 @@ class Merge:
         self.settled: Updates = {}              # records that change without a change on a broker
         self.conflicts: list[Change] = []       # changes of RabbitMQ that would undo a change on Warren
         self.doubtful: list[Change] = []        # deletions of what a moved application may have declared again in Warren
+        self.filling: list[Change] = []         # deleted queues that Warren has, bound and without a reader
         self.protected: list[Change] = []       # changes that would lock the administrator out
         self.in_use: list[Entry] = []           # deleted on RabbitMQ, but with messages or clients on Warren
         self.abandoned: list[Entry] = []        # created and deleted in Warren, and unused on RabbitMQ, which keeps them
@@ -68,14 +70,12 @@ class Merge:
         self.differing: list[Entry] = []        # changed or deleted only on Warren
         self.only_on_warren: list[Entry] = []
         self.reconciled: set[str] = set()       # the keys of queues and exchanges whose properties may differ
-        self.withheld: set[str] = set()         # the keys of queues whose bindings are left to their proxies
-        self.withheld_sources: set[str] = set()     # the keys of the exchanges of those bindings
+        self.put_off: list[Entry] = []          # new queues that are not copied, because of LEFT_QUEUES_MAX
         self._exported, self._wanted = entries_of(rabbit.whole), entries_of(rabbit.document)
         self._present, self._selected = entries_of(warren.whole), entries_of(warren.document)
         for vhost, user in history.granted:
             self._present.pop(fingerprint("permissions", {"vhost": vhost, "user": user}), None)
         self._created: set[str] = set()
-        self._deleted: set[str] = set()         # on the only broker that still has them
         self._declared: set[str] = set()        # on RabbitMQ
         for entry in sorted({**self._present, **self._wanted}.values(), key=lambda entry: KINDS.index(entry.kind)):
             self._decide(entry)
@@ -87,17 +87,9 @@ class Merge:
         return [change for change in self.on_warren if change.entry.kind in LOGINS and
                 (change.action != CREATE or (change.entry.kind == "topic_permissions" and self._created.isdisjoint(change.entry.owners())))]
 
-    def withdrawals(self) -> list[Change]:
-        """Returns the deletions on RabbitMQ. They concern only what the migration has declared there."""
-        return [change for change in self.on_rabbitmq if change.action == DELETE]
-
     def abandoned_queues(self) -> set[Key]:
         """Returns RabbitMQ's queues that are not copied, because they were deleted in Warren."""
         return {key_of(entry.item) for entry in self.abandoned if entry.kind == "queues"}
-
-    def is_on_one_broker(self, key: str) -> bool:
-        """Returns True if exactly one broker has the definition with this key."""
-        return (key in self._exported) != (key in self._present)
 
     def clashes(self) -> list[str]:
         """Describes the queues and exchanges that have other properties on Warren, and that the merge cannot replace."""
@@ -113,8 +105,7 @@ class Merge:
         if theirs and ours:
             self._on_both(theirs, ours, base)
         elif self._is_left_to_proxy(entry, is_on_rabbitmq=bool(theirs)):
-            self.withheld.add(entry.ends()[-1])
-            self.withheld_sources.update(entry.ends()[:-1])
+            pass
         elif theirs:
             self._absent_from_warren(theirs, base)
         elif key not in self._exported and key in self._selected and self._is_needed_on_rabbitmq(entry):
@@ -129,7 +120,7 @@ class Merge:
         record = self.history.base.get(entry.key)
         if not self.history.base and entry.key in self.history.copied:
             record = self.settled[entry.key] = entry.digests
-        return [digest for digest in record if digest not in (FROM_WARREN, KEPT)] if record and record != OWN else None
+        return [digest for digest in record if digest not in (FROM_WARREN, KEPT, RESTORED)] if record and record != OWN else None
 
     def _is_from_warren(self, entry: Entry) -> bool:
         return FROM_WARREN in self.history.base.get(entry.key, ())
@@ -145,32 +136,29 @@ class Merge:
     # --- new queues under start --follow ---
 
     def _is_left_to_proxy(self, binding: Entry, is_on_rabbitmq: bool) -> bool:
-        """Returns True for a new binding of a queue whose copy is neither bound nor read."""
+        """Returns True for a new binding of a queue whose copy is neither bound nor read. Such a copy does not fill."""
         if binding.kind != "bindings" or binding.vhost not in self.following.bridged or binding.key in self.history.base:
             return False
-        name, entries = _bound_queue(binding), self._exported if is_on_rabbitmq else self._present
-        queue = entries.get(binding.ends()[-1]) if name else None
-        if not name or not queue or not _can_have_proxy(queue, (self.rabbit if is_on_rabbitmq else self.warren).queues.get(name, {})):
-            return False
-        if name in self.following.troubled:
-            return False
-        if any(entries[key].item["type"] not in BRIDGED_TYPES for key in binding.ends()[:-1] if key in entries):
+        name = _bound_queue(binding)
+        queue = (self._exported if is_on_rabbitmq else self._present).get(binding.ends()[-1]) if name else None
+        if not name or not queue or not self._proxy_serves(queue, [binding], is_on_rabbitmq):
             return False
         if is_on_rabbitmq:
             return name not in self._bound_on_warren and name not in self._read_on_warren
         return name not in self._bound_on_rabbitmq and name not in self._read_on_rabbitmq
 
-    def _is_retired(self, copy: Entry, is_on_rabbitmq: bool) -> bool:
-        """Returns True for an empty copy that no application has bound."""
-        if copy.key not in self.following.retired or self.rabbit.outage:
+    def _is_put_off(self, queue: Entry, is_on_rabbitmq: bool) -> bool:
+        """Returns True for a new queue that a proxy serves, if its vhost has too many copies of deleted queues."""
+        if queue.kind != "queues" or queue.vhost not in self.following.bridged or self._left_queues[queue.vhost] < LEFT_QUEUES_MAX:
             return False
-        listed = (self.rabbit if is_on_rabbitmq else self.warren).queues.get(key_of(copy.item), {})
-        return not _may_have_messages(listed) and copy.key not in (self._rabbit_bindings if is_on_rabbitmq else self._warren_bindings)
+        bindings = (self._rabbit_bindings if is_on_rabbitmq else self._warren_bindings).get(queue.key, [])
+        return self._proxy_serves(queue, bindings, is_on_rabbitmq)
 
-    def _is_spared(self, exchange: Entry, bindings: dict[str, list[Entry]]) -> bool:
-        """Returns True if it would lead to a queue, had no binding been withheld. A moving application may be about to bind."""
-        ends = (end for binding in _bindings_behind(exchange, bindings) for end in binding.ends())
-        return any(key in self.following.spared for key in (exchange.key, *ends))
+    def _proxy_serves(self, queue: Entry, bindings: list[Entry], is_on_rabbitmq: bool) -> bool:
+        name = key_of(queue.item)
+        snapshot, entries = (self.rabbit, self._exported) if is_on_rabbitmq else (self.warren, self._present)
+        return name not in self.following.troubled and _can_have_proxy(queue, snapshot.queues.get(name, {})) and \
+            all(entries[key].item["type"] in BRIDGED_TYPES for binding in bindings for key in binding.ends()[:-1] if key in entries)
 
     # --- both brokers have it ---
 
@@ -180,6 +168,8 @@ class Merge:
                 self.settled[theirs.key] = theirs.digests
             if not self._created.isdisjoint(theirs.ends()):     # A replaced queue or exchange loses its bindings.
                 self._create(theirs)
+            if RESTORED in self.history.base.get(ours.key, ()) and self._would_fill(ours):
+                self.filling.append(Change(DELETE, ours, theirs.digests))
         elif theirs.kind in ("queues", "exchanges"):
             self._redeclared(theirs, ours, base)
         elif base is None and self._is_first_copy(theirs):
@@ -211,8 +201,6 @@ class Merge:
             self.protected.append(change)
             return
         self.on_warren.append(change)
-        if change.action == DELETE:
-            self._deleted.add(ours.key)
 
     def _locks_out(self, change: Change, user: Entry) -> bool:
         """A command on the local socket or with a token has no user of Warren, and then the last administrator is protected."""
@@ -236,38 +224,28 @@ class Merge:
         is_own = theirs.digests == base and self._is_from_warren(theirs)
         if is_own and self._is_abandoned(theirs):
             self.abandoned.append(theirs)
-            if self._is_retired(theirs, is_on_rabbitmq=True):
-                self.on_rabbitmq.append(Change(DELETE, theirs, None))
-        elif is_own and theirs.kind != "queues" and self._may_withdraw(theirs):
-            self.on_rabbitmq.append(Change(DELETE, theirs, None))
-            self._deleted.add(theirs.key)
+        elif base is None and self._is_put_off(theirs, is_on_rabbitmq=True):
+            self.put_off.append(theirs)
         # A queue has to come back after it was deleted in Warren, because its messages need it, and so do its vhost and its exchanges.
         elif base is None or theirs.kind in ("vhosts", "queues", "exchanges") or not self._created.isdisjoint(owners):
-            self._create(theirs)
+            self._create(theirs, is_restored=theirs.kind == "queues" and theirs.digests == base)
         elif theirs.digests == base:
             self.differing.append(theirs)
         else:
             self.conflicts.append(Change(CHANGE, theirs, theirs.digests))
 
-    def _create(self, theirs: Entry) -> None:
-        self.on_warren.append(Change(CREATE, theirs, theirs.digests))
+    def _create(self, theirs: Entry, is_restored: bool = False) -> None:
+        self.on_warren.append(Change(CREATE, theirs, [*theirs.digests, *([RESTORED] if is_restored else [])]))
         self._created.add(theirs.key)
 
-    def _may_withdraw(self, theirs: Entry) -> bool:
-        """Returns True if RabbitMQ's users have not begun to use what the migration has declared there."""
-        if self._routes_messages(theirs, self._rabbit_bindings):
-            return False
-        return all(self._is_from_warren(binding) for binding in self._rabbit_bindings.get(theirs.key, ()))
-
     def _is_abandoned(self, theirs: Entry) -> bool:
-        """Returns True for a queue that Warren does not need back, and for an exchange that leads only to such queues."""
+        """Returns True for a queue that Warren does not need back, and for an exchange that leads to no other queue."""
         if theirs.kind == "queues":
             key = key_of(theirs.item)
             may_have_messages = length_of(self.rabbit.queues[key]) or is_stream(theirs.item)    # Only a copy verifies a stream.
             return key not in self._read_on_rabbitmq and not (self.is_ending and may_have_messages)
         queues = {_bound_queue(binding) for binding in _bindings_behind(theirs, self._rabbit_bindings)} - {None}
-        return theirs.kind == "exchanges" and (bool(queues) or self._is_spared(theirs, self._rabbit_bindings)) and \
-            queues <= self.abandoned_queues()
+        return theirs.kind == "exchanges" and queues <= self.abandoned_queues()
 
     # --- only Warren has it ---
 
@@ -276,6 +254,8 @@ class Merge:
             return      # It is deleted with its vhost, user, queue or exchange, or stays with it.
         if self._deletes_itself(ours):
             return      # RabbitMQ deletes it by itself once its clients have moved.
+        if not self.rabbit.outage and self._would_fill(ours):
+            self.filling.append(Change(DELETE, ours, OWN))
         if self.rabbit.outage and (ours.kind in ("vhosts", *TOPOLOGY) or self.rabbit.outage.is_partition):
             self.postponed.append(ours)
         elif ours.kind == "queues" and not is_stream(ours.item) and self._serves_readers(ours) and ours.key in self._selected and \
@@ -285,13 +265,11 @@ class Merge:
             self.in_use.append(ours)
             if not self._is_kept(ours) and (self._has_clients(ours) or self._serves_readers(ours)):
                 self.settled[ours.key] = [*base, KEPT]
-        elif self._is_retired(ours, is_on_rabbitmq=False):
-            self._carry(Change(DELETE, ours, None), ours)
         elif ours.kind == "queues":
             self.doubtful.append(Change(DELETE, ours, OWN))
         elif ours.digests != base or self._has_own_parts(ours):
             self.conflicts.append(Change(DELETE, ours, OWN))
-        elif ours.kind in ("bindings", "exchanges") and self._routes_messages(ours, self._warren_bindings):
+        elif ours.kind in TOPOLOGY:
             self.doubtful.append(Change(DELETE, ours, OWN))
         else:
             self._carry(Change(DELETE, ours, None), ours)
@@ -303,7 +281,10 @@ class Merge:
             if fingerprint("vhosts", {"name": ours.vhost}) in self._wanted:
                 self.settled[ours.key] = OWN
         elif ours.key not in self.history.base and not self.rabbit.outage and self._may_declare(ours):
-            self._declare(ours)
+            if self._is_put_off(ours, is_on_rabbitmq=False):
+                self.put_off.append(ours)
+            else:
+                self._declare(ours)
 
     def _declare(self, ours: Entry) -> None:
         self.on_rabbitmq.append(Change(CREATE, self._selected[ours.key], [*ours.digests, FROM_WARREN]))
@@ -341,7 +322,7 @@ class Merge:
         if ours.kind == "exchanges":
             # The bindings of a queue that RabbitMQ has deleted, and that Warren keeps, are still needed.
             return key_of(ours.item) in self._delaying or any(
-                end not in self._exported and end not in self._deleted and end != ours.key
+                end not in self._exported and end != ours.key
                 for binding in self._warren_bindings.get(ours.key, ()) if binding.item["destination_type"] == "queue"
                 for end in binding.ends())
         name = ours.item.get("name")
@@ -360,24 +341,12 @@ class Merge:
         return ours.kind in TOPOLOGY and any(_bound_queue(binding) in self._read_on_warren
                                              for binding in _bindings_behind(ours, self._warren_bindings))
 
-    def _routes_messages(self, entry: Entry, bindings: dict[str, list[Entry]]) -> bool:
-        """Returns True for a binding, and for an exchange that leads to a queue which stays.
-
-        An application that deletes them when it stops can have declared them again on the other broker. That leaves no trace, and
-        deleting them there would lose its messages."""
-        reached, waiting = {entry.key}, [entry.key] if entry.kind == "exchanges" else []
-        while waiting:
-            for binding in bindings.get(waiting.pop(), ()):
-                destination = binding.ends()[-1]
-                if binding.item["destination"].startswith("amq.") and not _bound_queue(binding):
-                    return True     # The bindings of a built-in exchange are not followed.
-                if destination in reached or destination in self._deleted:
-                    continue
-                if _bound_queue(binding):
-                    return True
-                reached.add(destination)
-                waiting.append(destination)
-        return entry.kind == "bindings" or self._is_spared(entry, bindings)
+    def _would_fill(self, ours: Entry) -> bool:
+        """Returns True for a lasting queue that is bound in Warren, and that is read on neither broker."""
+        if ours.kind != "queues" or self._deletes_itself(ours):
+            return False
+        name = key_of(ours.item)
+        return name in self._bound_on_warren and name not in self._read_on_warren and name not in self._read_on_rabbitmq
 
     def _has_own_parts(self, ours: Entry) -> bool:
         """Returns True if a vhost has contents, or a queue or an exchange has bindings, that were not copied from RabbitMQ."""
@@ -385,6 +354,12 @@ class Merge:
         if ours.kind == "vhosts":
             parts = [entry for entry in self._present.values() if entry.vhost == ours.item["name"] and entry.kind not in LOGINS]
         return any(self._base_of(entry) != entry.digests for entry in parts)
+
+    @functools.cached_property
+    def _left_queues(self) -> collections.Counter[str | None]:
+        """Counts, by vhost, the copied queues that only one broker still has."""
+        return collections.Counter(entry.vhost for key, entry in {**self._present, **self._exported}.items() if entry.kind == "queues" and
+                                   (key in self._present) != (key in self._exported) and self.history.base.get(key, OWN) != OWN)
 
     @functools.cached_property
     def _link_consumers(self) -> list[tuple[str, str]]:

@@ -114,7 +114,6 @@ class Migration:
         else:
             self._prepare_returns(plan)
             self.store.update_base(plan.merge.settled)
-            self.add_notes(migrate_changes.change_rabbitmq(self.rabbit, self.store, plan.merge.withdrawals()))
             if definitions.total_of(plan.missing):
                 replaced = migrate_link.proxy_bindings(self.rabbit, plan.missing["bindings"])
                 self.rabbit.api.post("/api/definitions", {kind: plan.missing[kind] for kind in TOPOLOGY})
@@ -142,9 +141,9 @@ class Migration:
 
     def _change_rabbitmq(self, plan: Plan, is_finishing: bool) -> None:
         """At the end, no publisher is left to need a new object. A stream there could not be copied without the stream port."""
-        changes = [change for change in plan.merge.on_rabbitmq if (change.action != CREATE or not is_finishing) and
+        changes = [change for change in plan.merge.on_rabbitmq if not is_finishing and
                    (change.entry.kind != "queues" or not is_stream(change.entry.item) or self.rabbit.stream_port)]
-        declared = [entry.item for action, entry, _ in changes if action == CREATE and entry.kind == "queues"]
+        declared = [entry.item for _, entry, _ in changes if entry.kind == "queues"]
         for stream in filter(is_stream, declared):
             self.grant_on_warren({stream["vhost"]})
             self.stream(key_of(stream)).adopt()

@@ -1,0 +1,41 @@
+"""Finds the users of RabbitMQ who could read more through the link's proxy queues than they can without them.
+
+RabbitMQ grants access by a queue's name, and checks topic permissions only when a client binds."""
+
+import functools
+import re
+
+from ..topology.definitions import words_of
+from .migrate_brokers import Item, Key, Rabbit, named
+from .migrate_entries import GENERATED_NAMES
+from .migrate_findings import Finding, risk
+from .migrate_link import PROXY_PREFIX
+
+ALL_TOPICS = (".*", "^.*", ".*$", "^.*$")
+FUTURE_NAMES = ("amq.gen-name", *(f"{prefix}name" for prefix in GENERATED_NAMES[1:]))    # of subscribers that can come at any time
+
+
+def access_risks(rabbit: Rabbit, vhosts: set[str], *queues: dict[Key, Item]) -> list[Finding]:
+    """`queues` has those of each broker. An administrator can give itself any permission, and is left out."""
+    private = {vhost: dict.fromkeys(FUTURE_NAMES, True) for vhost in vhosts}    # By name, whether only its own client can read a queue.
+    for broker in queues:
+        for (vhost, name), queue in broker.items():
+            if vhost in vhosts:
+                private[vhost][name] = bool(queue.get("exclusive"))
+
+    @functools.cache
+    def gains_access(vhost: str, pattern: str, has_topic_limits: bool) -> bool:
+        try:
+            matches = re.compile(pattern or "^$").search
+        except re.error:    # Python lacks some of PCRE's syntax.
+            return True
+        return any(matches(PROXY_PREFIX + name) and (not matches(name) or (has_topic_limits and is_private))
+                   for name, is_private in private[vhost].items())
+
+    administrators = {user["name"] for user in rabbit.api.get("/api/users") if "administrator" in words_of(user["tags"])}
+    limited = {(one["vhost"], one["user"]) for one in rabbit.listing("/api/topic-permissions") if one["read"] not in ALL_TOPICS}
+    return risk("access", f"these users of RabbitMQ could consume the link's queues {PROXY_PREFIX}NAME, and so get messages that their "
+                          "read or topic permissions deny them; exclude those names from their read permissions",
+                (named((one["vhost"], one["user"])) for one in rabbit.listing("/api/permissions")
+                 if one["vhost"] in vhosts and one["user"] not in administrators and
+                 gains_access(one["vhost"], one["read"], (one["vhost"], one["user"]) in limited)))
