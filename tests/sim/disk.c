@@ -662,12 +662,17 @@ bool disk_flip(struct disk *d, const char *path, uint64_t offset)
     return true;
 }
 
+static bool has_name(const struct names *names, const struct inode *inode, const char *part)
+{
+    for (size_t i = 0; i < names->count; i++)
+        if (names->items[i].inode == inode && strstr(names->items[i].path, part)) return true;
+    return false;
+}
+
 bool disk_file_has_name(const struct disk *d, const char *path, const char *part)
 {
     const struct inode *inode = lookup(&d->now, path);
-    for (size_t i = 0; i < d->now.count; i++)
-        if (d->now.items[i].inode == inode && strstr(d->now.items[i].path, part)) return true;
-    return false;
+    return has_name(&d->now, inode, part) || has_name(&d->durable, inode, part);
 }
 
 uint64_t disk_file_size(const struct disk *d, const char *path)

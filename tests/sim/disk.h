@@ -44,7 +44,7 @@ void disk_set_size(struct disk *d, uint64_t bytes); /* of all files together; 0:
 void disk_leave_room(struct disk *d, uint64_t bytes);
 /* Flips a bit of a file, synced or not; false: no such byte. */
 bool disk_flip(struct disk *d, const char *path, uint64_t offset);
-/* Returns whether some name of this file contains `part`. */
+/* Returns whether some name of this file contains `part`, including an old name that a power cut can bring back. */
 bool disk_file_has_name(const struct disk *d, const char *path, const char *part);
 uint64_t disk_file_size(const struct disk *d, const char *path); /* 0 also when there is none */
 /* The n-th name (in order) that begins with this; NULL: there are fewer. */
