@@ -1,6 +1,9 @@
 """warrenctl migrate from a production setup of RabbitMQ: a cluster that loses a node, and TLS with client certificates."""
 
 import contextlib
+import http.server
+import select
+import threading
 import types
 import unittest.mock
 
@@ -47,6 +50,24 @@ def test_client_certificate(tmp_path):
             with pytest.raises(Failure) as refused:
                 check(query)
             assert "--amqp-url" in refused.value.text and "secret" not in refused.value.text
+
+
+def test_change_after_an_idle_connection():
+    """RabbitMQ closes an HTTP connection after 5 idle seconds, which a step can spend on Warren"""
+    class Closing(http.server.BaseHTTPRequestHandler):
+        def do_PUT(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            self.wfile.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Closing) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        api = Api(f"http://127.0.0.1:{server.server_port}", "guest", "guest", kit.PATIENCE)
+        try:
+            for _ in range(2):
+                assert api.exchange("PUT", "/api/vhosts/new", {})[0] == 204
+                kit.wait_for("the server has closed the connection", lambda: select.select([api.connection.socket], [], [], 0)[0])
+        finally:
+            server.shutdown()
 
 
 def test_down_queues_are_not_counted():

@@ -3,6 +3,7 @@
 Python's own http.client takes longer to load than a command takes to run; this is a tenth of it.
 """
 
+import select
 import socket
 import struct
 
@@ -49,6 +50,8 @@ class Connection:
 
     def request(self, method, path, headers, body, timeout):
         """Gives (status, headers with small names, body). Raises Unreachable or TimedOut."""
+        if self._was_closed():
+            self.close()
         fresh = self.socket is None
         try:
             return self._attempt(method, path, headers, body, timeout)
@@ -57,6 +60,14 @@ class Connection:
             if fresh or method != "GET":
                 raise Unreachable(self.url(), str(error) or "the connection was closed") from None
         return self._attempt_again(method, path, headers, body, timeout)
+
+    def _was_closed(self) -> bool:
+        """Servers close an idle connection, RabbitMQ after 5 seconds, and a request that changes something cannot be repeated."""
+        if self.socket is None:
+            return False
+        poller = select.poll()
+        poller.register(self.socket, select.POLLIN)
+        return bool(poller.poll(0))
 
     def _attempt_again(self, *request):
         """A kept connection may have been closed by the node meanwhile; what only reads is asked once more."""
