@@ -26,8 +26,8 @@ struct slice migration_bridged_name(struct slice vhost, char name[static TOPOLOG
 
 void migration_put_bridged(struct buf *value, const char *link, struct migration_progress progress)
 {
-    json_t *o = json_pack("{s:I, s:I, s:s}", "index", (json_int_t)progress.bridged, "checked",
-                          (json_int_t)progress.checked, "link", link);
+    json_t *o = json_pack("{s:I, s:I, s:I, s:s}", "index", (json_int_t)progress.bridged, "checked",
+                          (json_int_t)progress.checked, "busy", (json_int_t)progress.busy, "link", link);
     if (o) json_dump_callback(o, json_append_to_buf, value, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(o);
 }
@@ -43,7 +43,9 @@ struct migration_progress migration_saved_progress(const struct topology *t, str
     json_t *value = item ? json_of(item->value, NULL) : NULL;
     bool has_link = value && registry_find(t, REGISTRY_PARAMETER, own, slice_str(MIGRATION_LINK_COMPONENT),
                                            json_text(value, "link"));
-    if (has_link) progress = (struct migration_progress){json_get_u64(value, "index"), json_get_u64(value, "checked")};
+    if (has_link)
+        progress = (struct migration_progress){json_get_u64(value, "index"), json_get_u64(value, "checked"),
+                                               json_get_u64(value, "busy")};
     json_decref(value);
     return progress;
 }

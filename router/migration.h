@@ -30,9 +30,12 @@ uint64_t migration_binding_index(const struct topology *t, struct slice vhost);
 struct migration_progress {
     uint64_t bridged; /* The bindings that RabbitMQ lacked at the link's last listing have their proxies there. */
     uint64_t checked; /* A listing of RabbitMQ has begun after this index, and what was gone in it has its proxies. */
+    uint64_t busy;    /* The bindings up to this index need longer, because RabbitMQ has many proxies to create. */
 };
+/* The clients of such bindings wait for up to this time. RabbitMQ's .NET client gives up after 20 s. */
+enum { MIGRATION_BUSY_WAIT_MS = 15000 };
 
-/* Returns what the vhost's link has saved. Both indexes are UINT64_MAX if the vhost has no link. */
+/* Returns what the vhost's link has saved. `bridged` and `checked` are UINT64_MAX if the vhost has no link. */
 struct migration_progress migration_saved_progress(const struct topology *t, struct slice vhost);
 /* Returns the name of the state parameter in which the link saves that. The result borrows `name`. */
 struct slice migration_bridged_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX]);

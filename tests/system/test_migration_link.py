@@ -13,6 +13,7 @@ import types
 
 import pytest
 
+import backup_kit
 import kit
 import mqtt_kit
 from migrate_kit import BIND_WAIT_S, EVERYTHING, QUORUM, Api, Side, announce, new_subscriber_hears, pair, path_of
@@ -21,6 +22,8 @@ OWN = "warren-migration"
 PROPERTIES = {"content_type": "text/plain", "headers": {"list": [1, "two"], "table": {"a": True}}, "message_id": "7", "priority": 3,
               "user_id": "guest", "correlation_id": "c", "type": "t", "app_id": "a", "timestamp": 1234, "expiration": "600000"}
 EXPIRES_MS = 15000
+MOVING_SUBSCRIBERS = 48
+BUSY_BIND_WAIT_S = 14   # for which a binding waits, at least, while RabbitMQ binds other proxies
 NOTICE_S = 60   # RabbitMQ's statistics take up to ten seconds to show a basic.get.
 
 
@@ -634,6 +637,34 @@ def test_every_new_binding_waits():
                 began = time.monotonic()
                 connection.call(1, "queue.bind", queue="many", exchange="amq.topic", routing_key=str(number))
                 assert time.monotonic() - began > BIND_WAIT_S, number
+
+
+@pytest.mark.extended
+def test_many_subscribers_move_at_once():
+    """Their replies wait for the proxies as long as the other broker keeps answering, which takes over 5 s on this slow network"""
+    def subscribe(queue):
+        """Returns False if the reply came before the proxy was bound."""
+        with both.warren.connected() as connection:
+            kit.declare(connection, queue, exclusive=True)
+            began = time.monotonic()
+            connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=queue, timeout=2 * kit.PATIENCE)
+            return time.monotonic() - began >= BUSY_BIND_WAIT_S or is_bound(queue)
+
+    def is_bound(queue):
+        return any(one["routing_key"] == queue for one in both.rabbit.api.get("/api/exchanges/%2F/amq.direct/bindings/source"))
+
+    def move_all():
+        """The link also gives up if it gets no answer for some seconds, as it can on a slow machine."""
+        with concurrent.futures.ThreadPoolExecutor(MOVING_SUBSCRIBERS) as pool:
+            return all(list(pool.map(subscribe, [f"subscriber-{next(numbers)}" for _ in range(MOVING_SUBSCRIBERS)])))
+
+    with kit.cluster(1, settings={"cluster.groups": 4}) as own, kit.cluster(1, settings={"cluster.groups": 4}) as other:
+        node, peer, numbers = own.nodes[0], other.nodes[0], itertools.count()
+        network = backup_kit.Relay(types.SimpleNamespace(host=peer.host, http_port=peer.amqp_port), latency_s=0.2)
+        both = types.SimpleNamespace(warren=Side("Warren", f"http://127.0.0.1:{node.http_port}", node.amqp_port, 0),
+                                     rabbit=Side("peer", f"http://127.0.0.1:{peer.http_port}", network.port, 0))
+        set_link(both)
+        kit.wait_for("no reply comes before its proxy", move_all, 60)
 
 
 @pytest.mark.extended

@@ -9,7 +9,8 @@
 #include "node/queue/port/port_internal.h"
 #include "router/migration.h"
 
-/* After this time, the client gets its reply anyway, so that a link that is down does not stop applications. */
+/* After this time, the client gets its reply anyway, so that a link that is down does not stop applications. Only a link
+ * that reports being busy gets longer. */
 enum { BINDING_WAIT_MAX_MS = 5000 };
 enum {
     BINDING_SERIES_GAP_MS = 2000, /* One check serves a connection's bindings until they pause for this long. */
@@ -128,32 +129,45 @@ static void move_to(struct list *due, struct question *q)
     list_append(due, &q->port_link);
 }
 
+/* A walk over the questions reads the progress again only when the vhost changes. */
+struct vhost_progress {
+    struct slice vhost;
+    struct migration_progress progress;
+};
+
+static struct migration_progress progress_for(const struct question *q, struct vhost_progress *known)
+{
+    struct slice vhost = command_of(q).vhost;
+    if (!known->vhost.data || !slice_equal(vhost, known->vhost))
+        *known = (struct vhost_progress){vhost, migration_saved_progress(q->broker->params.topology, vhost)};
+    return known->progress;
+}
+
 void binding_waits_look_at_topology(struct broker *b)
 {
     const struct topology *t = b->params.topology;
-    struct slice vhost = {0};
+    struct vhost_progress known = {0};
     struct list due;
-    struct migration_progress progress = {0};
     if (b->ports->binding_waits_version == registry_version(t)) return;
     b->ports->binding_waits_version = registry_version(t);
     list_init(&due);
     LIST_FOR_SAFE(&b->ports->binding_waits, link) {
         struct question *q = LIST_ITEM(link, struct question, port_link);
-        struct slice own = command_of(q).vhost;
-        if (!vhost.data || !slice_equal(own, vhost)) progress = migration_saved_progress(t, vhost = own);
-        if (is_served(q, progress)) move_to(&due, q);
+        if (is_served(q, progress_for(q, &known))) move_to(&due, q);
     }
     reply_to_all(&due);
 }
 
 void binding_waits_tick(struct broker *b)
 {
+    struct vhost_progress known = {0};
     struct list due;
     list_init(&due);
     LIST_FOR_SAFE(&b->ports->binding_waits, link) {
         struct question *q = LIST_ITEM(link, struct question, port_link);
         if (q->deadline_ms > b->now_ms) break;
-        move_to(&due, q);
+        uint64_t waited_ms = b->now_ms - q->deadline_ms + BINDING_WAIT_MAX_MS;
+        if (waited_ms >= MIGRATION_BUSY_WAIT_MS || progress_for(q, &known).busy < q->topology_index) move_to(&due, q);
     }
     reply_to_all(&due);
 }

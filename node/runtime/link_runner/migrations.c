@@ -253,11 +253,14 @@ static void save_progress(struct migration_worker *w)
     struct migration_progress p = migration_progress(w->migration);
     p.bridged = u64_max(p.bridged, u64_max(w->saved.bridged, 1));
     p.checked = u64_max(p.checked, w->saved.checked);
+    p.busy = u64_max(p.busy, w->saved.busy);
     bool awaits_proxy = !w->saved.bridged || w->binding_index > w->saved.bridged;
     bool awaits_check = w->check_index > w->saved.checked;
     if (w->stop_ms || (!awaits_proxy && !awaits_check)) return;
     w->runner->migrations.quick_until_ms = now_of(w->runner) + QUICK_TURNS_MS;
-    if (!(awaits_proxy && p.bridged > w->saved.bridged) && !(awaits_check && p.checked > w->saved.checked)) return;
+    bool is_delayed = w->binding_index > w->saved.busy && p.busy > w->saved.busy;
+    bool has_news = awaits_proxy && (p.bridged > w->saved.bridged || is_delayed);
+    if (!has_news && !(awaits_check && p.checked > w->saved.checked)) return;
     migration_put_bridged(&value, item_of(w)->name, p);
     if (migrations_save(w->runner, migration_bridged_name(slice_str(item_of(w)->upstream), name), buf_slice(&value)))
         w->saved = p;

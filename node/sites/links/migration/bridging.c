@@ -3,7 +3,7 @@
 #include "base/u64.h"
 #include "node/sites/links/migration/migration_internal.h"
 
-/* A binding in Warren holds up the replies to later ones for at most this time. */
+/* A binding in Warren holds up the replies to later ones for at most this time, unless it awaits its turn. */
 enum { BINDING_PATIENCE_MS = 3000 };
 /* After this time, a reader that has left RabbitMQ no longer counts there, even if it has polled. */
 enum { BINDING_MOVE_MS = 90000 };
@@ -71,12 +71,23 @@ static bool lacks_check(const struct migration *m, const struct known_binding *b
            catalog_lists(&m->catalog, MIGRATION_RABBITMQ, b->at[MIGRATION_RABBITMQ].listed);
 }
 
+/* When many subscribers move at once, RabbitMQ needs a while for their proxies although it keeps answering. */
+static bool awaits_turn(const struct migration *m, const struct known_binding *b)
+{
+    return (b->queue->at[MIGRATION_RABBITMQ].proxy.is_busy || b->at[MIGRATION_RABBITMQ].proxy.is_busy ||
+            b->source->is_declaring) &&
+           m->now_ms < m->controls[MIGRATION_RABBITMQ].answered_ms + BINDING_PATIENCE_MS;
+}
+
 static void note_binding_of_warren(struct migration *m, const struct known_binding *b, bool is_done)
 {
     const struct binding_side *own = &b->at[MIGRATION_WARREN];
     if (!can_bind_on_rabbitmq(m)) return;
     if (!is_done && bridging_is_moving(b)) m->progress.checked_index = 0;
-    if (m->now_ms >= own->since_ms + BINDING_PATIENCE_MS) return;
+    if (m->now_ms >= own->since_ms + BINDING_PATIENCE_MS) {
+        if (m->now_ms >= own->since_ms + MIGRATION_BUSY_WAIT_MS || !awaits_turn(m, b)) return;
+        m->progress.busy_index = m->progress.listed_index;
+    }
     bool needs_check = lacks_check(m, b);
     if (needs_check && m->check.asked_index <= own->absent_index) migration_request_check(m, m->now_ms);
     if (!is_done || needs_check || !m->catalog.listings[MIGRATION_RABBITMQ].number ||

@@ -55,6 +55,7 @@ static void on_event(void *self, const struct client_event *e)
         reply.consumers = e->method->queue_declare_ok.consumer_count;
     }
     c->sent[e->channel - 1] = NULL;
+    c->answered_ms = client_now_ms(c->connection.client);
     finish(r, &reply);
 }
 

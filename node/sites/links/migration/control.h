@@ -28,6 +28,7 @@ struct control {
     struct link_connection connection;
     struct list urgent, waiting;
     struct control_request *sent[CONTROL_CHANNELS]; /* by channel, from 1 on */
+    uint64_t answered_ms;                           /* when the broker last replied to a request */
 };
 
 void control_init(struct control *c, const struct link_endpoint *endpoint);

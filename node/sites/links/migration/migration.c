@@ -150,7 +150,8 @@ bool migration_has_stopped(const struct migration *m)
 
 struct migration_progress migration_progress(const struct migration *m)
 {
-    return (struct migration_progress){m->progress.warren_index, m->progress.checked_index};
+    return (struct migration_progress){m->progress.warren_index, m->progress.checked_index,
+                                       m->progress.busy_index};
 }
 
 /* --- Reports of the host --- */

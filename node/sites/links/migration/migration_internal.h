@@ -21,7 +21,7 @@ struct binding_progress {
     uint64_t warren_index;  /* Those that Warren had at this index of its topology have theirs on RabbitMQ. */
     uint64_t listed_index;  /* of Warren's topology */
     uint64_t binding_index; /* Between this index and `listed_index`, Warren has got no binding. */
-    uint64_t checked_index; /* as in struct migration_progress */
+    uint64_t checked_index, busy_index; /* as in struct migration_progress */
 };
 
 /* Clients of Warren ask for a check of RabbitMQ, where they may have deleted their bindings. The indexes are Warren's. */
