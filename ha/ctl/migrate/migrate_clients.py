@@ -55,6 +55,9 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
         *about(NOTE, "the other broker reaches these temporary queues only by bindings and reply_to, so clients that send to them by name "
                      "must move together with their consumers",
                with_readers(key for key in temporary[0] ^ temporary[1] if not key[1].startswith(GENERATED_NAMES))),
+        *about(NOTE, "these auto-delete queues miss RabbitMQ's messages for some seconds if their last consumer leaves RabbitMQ after "
+                     "another has started in Warren, so stop their consumers before you move them, or pause their publishers",
+               with_readers(key for key, queue in on_rabbitmq.items() if is_forward and _is_shareable(key, queue))),
         *about(NOTE, "replies from Warren to a new queue on RabbitMQ take some seconds, so give Celery's control and inspect commands, "
                      "such as ping, a --timeout of 10 s or more if they ask these workers from the other broker",
                with_readers(key for key in temporary[0] | temporary[1] if key[1].endswith(".celery.pidbox") and
@@ -66,6 +69,22 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
                      "together", with_readers(temporary[0] & temporary[1])),
         *about(NOTE, "a broker does not have the other one's MQTT sessions, so these clients must subscribe again when they move",
                with_readers(key for key in on_rabbitmq.keys() - temporary[0] if key[1].startswith(MQTT_QUEUES)))]
+
+
+def shared_queue_risks(rabbit: Rabbit, vhosts: set[str], queues: dict[Key, Item]) -> list[Finding]:
+    """An auto-delete queue with several clients survives their rolling restart, but not their move. `queues` are those of RabbitMQ."""
+    shareable = {key for key, queue in queues.items() if key[0] in vhosts and _is_shareable(key, queue)}
+    clients = {(key_of(one["queue"]), _member(one, "channel_details", "connection_name")) for one in rabbit.consumers()} \
+        if shareable else set()
+    counts = collections.Counter(key for key, connection in clients if connection)
+    return risk("shared", "several clients consume from these auto-delete queues, which miss RabbitMQ's messages for some seconds after "
+                          "the last client has left it; declare them without auto-delete, or pause their publishers during that move",
+                (named(key) for key in shareable if counts[key] > 1))
+
+
+def _is_shareable(key: Key, queue: Item) -> bool:
+    """Returns True for a temporary queue that the old and the new instance of an application can use at the same time."""
+    return bool(queue.get("auto_delete")) and not queue.get("exclusive") and not key[1].startswith(GENERATED_NAMES)
 
 
 def cannot_republish(rabbit: Rabbit) -> list[Finding]:
