@@ -14,14 +14,16 @@
 
 enum { FANOUT_EVERY = 7, FANOUT_BYTES = 8 << 10 };
 
-enum { TINY_CLEANER_BYTES = 500, SMALL_CLEANER_BYTES = 4000 };
+enum { TINY_CLEANER_BYTES = 500, SMALL_CLEANER_BYTES = 4000, TINY_CLEANER_RUN_MAX_MS = 12000 };
 
 void swarm_bound_broker(const struct swarm *s, struct broker *b)
 {
     if (s->plan.bounds.delivery_budget_bytes) delivery_budget_set_bytes(b, s->plan.bounds.delivery_budget_bytes);
     if (s->plan.bounds.read_budget_bytes) read_budget_set_bounds(b, 0, s->plan.bounds.read_budget_bytes);
-    /* With so little memory, a cleaning takes several rounds and windows. */
-    if (s->plan.seed % 3) b->params.cleaner_bytes = s->plan.seed % 3 == 1 ? TINY_CLEANER_BYTES : SMALL_CLEANER_BYTES;
+    /* With so little memory, a cleaning takes several rounds and windows. A long run would need thousands of reads,
+     * which take too long on a slow disk. */
+    bool is_tiny = s->plan.seed % 3 == 1 && s->w->options.run_ms <= TINY_CLEANER_RUN_MAX_MS;
+    if (s->plan.seed % 3) b->params.cleaner_bytes = is_tiny ? TINY_CLEANER_BYTES : SMALL_CLEANER_BYTES;
     if (s->plan.seed % FANOUT_EVERY == 0) fanout_set_bounds(b, s->plan.body_bytes, FANOUT_BYTES);
     if (plan_has_small_steps(&s->plan)) {
         unacked_budget_of(b)->messages_max = 4;
