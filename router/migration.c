@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/hash.h"
+#include "base/split.h"
 #include "router/json.h"
 #include "router/topology_internal.h"
 
@@ -32,22 +33,48 @@ void migration_put_bridged(struct buf *value, const char *link, struct migration
     json_decref(o);
 }
 
-struct migration_progress migration_saved_progress(const struct topology *t, struct slice vhost)
+/* Returns what the vhost's link has saved, or NULL, and sets the link's parameter if it still exists. */
+static json_t *read_bridged(const struct topology *t, struct slice vhost, const struct registry_item **link)
 {
     char name[TOPOLOGY_NAME_MAX];
     struct slice own = slice_str(MIGRATION_VHOST);
-    struct migration_progress progress = {UINT64_MAX, UINT64_MAX};
-    if (!topology_has_vhost(t, own)) return progress;
+    *link = NULL;
+    if (!topology_has_vhost(t, own)) return NULL;
     const struct registry_item *item = registry_find(t, REGISTRY_PARAMETER, own, slice_str(MIGRATION_STATE_COMPONENT),
                                                      migration_bridged_name(vhost, name));
     json_t *value = item ? json_of(item->value, NULL) : NULL;
-    bool has_link = value && registry_find(t, REGISTRY_PARAMETER, own, slice_str(MIGRATION_LINK_COMPONENT),
-                                           json_text(value, "link"));
-    if (has_link)
+    if (value)
+        *link = registry_find(t, REGISTRY_PARAMETER, own, slice_str(MIGRATION_LINK_COMPONENT), json_text(value, "link"));
+    return value;
+}
+
+struct migration_progress migration_saved_progress(const struct topology *t, struct slice vhost)
+{
+    const struct registry_item *link;
+    struct migration_progress progress = {UINT64_MAX, UINT64_MAX};
+    json_t *value = read_bridged(t, vhost, &link);
+    if (link)
         progress = (struct migration_progress){json_get_u64(value, "index"), json_get_u64(value, "checked"),
                                                json_get_u64(value, "busy")};
     json_decref(value);
     return progress;
+}
+
+/* A direct reply-to address belongs to one broker, and reaches the other one as the name of its proxy. */
+bool migration_may_forward(struct slice queue)
+{
+    return queue.size && !split_begins(queue, MIGRATION_OBJECT_PREFIX) && !split_begins(queue, "amq.rabbitmq.");
+}
+
+const struct queue_record *migration_outbox(const struct topology *t, struct slice vhost)
+{
+    const struct registry_item *link;
+    if (!topology_has_vhost(t, slice_str(MIGRATION_VHOST))) return NULL;
+    json_decref(read_bridged(t, vhost, &link));
+    json_t *definition = link ? json_of(link->value, NULL) : NULL;
+    bool is_ending = json_is_string(json_object_get(definition, "drain"));
+    json_decref(definition);
+    return is_ending ? NULL : topology_queue(t, vhost, slice_str(MIGRATION_OUTBOX));
 }
 
 struct slice migration_check_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX])

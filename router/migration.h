@@ -12,6 +12,7 @@
 #define MIGRATION_PROXY_PREFIX MIGRATION_OBJECT_PREFIX "queue." /* The name of the other broker's queue follows. */
 #define MIGRATION_HISTORY MIGRATION_OBJECT_PREFIX "history" /* the queue with copies of recent publishes */
 #define MIGRATION_HISTORY_EXCHANGE "amq.warren-migration"   /* of those copies; it does not exist */
+#define MIGRATION_OUTBOX MIGRATION_OBJECT_PREFIX "outbox"   /* has the messages for queues that Warren lacks */
 
 /* Returns true if `parameter` defines a migration link. Such a link has all permissions, so other vhosts cannot have one. */
 static inline bool migration_is_link(const struct registry_item *parameter)
@@ -21,6 +22,18 @@ static inline bool migration_is_link(const struct registry_item *parameter)
 
 /* Returns the vhost's history, or NULL unless it is being migrated. It is valid until the topology changes. */
 const struct queue_record *migration_history(const struct topology *t, struct slice vhost);
+
+/* Returns true if a message that is sent to a queue of this name may be forwarded to RabbitMQ. */
+bool migration_may_forward(struct slice queue);
+/* Returns the vhost's outbox, or NULL unless it is being migrated. A migration that is ending takes no more such
+ * messages, or it could never verify that none is left. The result is valid until the topology changes. */
+const struct queue_record *migration_outbox(const struct topology *t, struct slice vhost);
+/* Returns true for the history and the outbox. No policy applies to them, which could dead-letter or federate their
+ * messages. */
+static inline bool migration_ignores_policies(struct slice queue)
+{
+    return slice_is(queue, MIGRATION_HISTORY) || slice_is(queue, MIGRATION_OUTBOX);
+}
 
 /* Returns the index of the last command that has created a binding in the vhost. It is not replicated, so it is 0 if this
  * copy of the topology has applied no such command since it was restored. */
@@ -32,8 +45,8 @@ struct migration_progress {
     uint64_t checked; /* A listing of RabbitMQ has begun after this index, and what was gone in it has its proxies. */
     uint64_t busy;    /* The bindings up to this index need longer, because RabbitMQ has many proxies to create. */
 };
-/* The clients of such bindings wait for up to this time. RabbitMQ's .NET client gives up after 20 s. */
-enum { MIGRATION_BUSY_WAIT_MS = 15000 };
+/* The clients of such bindings wait for up to this time, and are then refused. */
+enum { MIGRATION_BUSY_WAIT_MS = 60000 };
 
 /* Returns what the vhost's link has saved. `bridged` and `checked` are UINT64_MAX if the vhost has no link. */
 struct migration_progress migration_saved_progress(const struct topology *t, struct slice vhost);

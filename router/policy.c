@@ -284,8 +284,7 @@ void policy_of_queue(const struct topology *t, const struct queue_record *queue,
         if (slice_is(type.bytes, "quorum")) target = QUORUM_QUEUES;
         if (slice_is(type.bytes, "stream")) target = STREAMS;
     }
-    /* A policy could dead-letter or federate the copies in a migration's history. */
-    if (topology_is_reply_queue(queue->name) || slice_is(queue->name, MIGRATION_HISTORY)) *m = (struct policy_match){0};
+    if (topology_is_reply_queue(queue->name) || migration_ignores_policies(queue->name)) *m = (struct policy_match){0};
     else match(t, queue->vhost, queue->name, target, queue, m);
 }
 

@@ -15,9 +15,9 @@ from places import ROOT
 
 from ctl.migrate.migrate_access import access_risks
 from ctl.migrate.migrate_brokers import Broker, Rabbit
-from ctl.migrate.migrate_changes import change_rabbitmq, conflicts, new_queue_notes
+from ctl.migrate.migrate_changes import change_rabbitmq, conflicts
 from ctl.migrate.migrate_check import Plan
-from ctl.migrate.migrate_clients import must_move_together, shared_queue_risks
+from ctl.migrate.migrate_clients import must_move_together
 from ctl.migrate.migrate_definitions import Snapshot
 from ctl.migrate.migrate_entries import Entry
 from ctl.migrate.migrate_merge import CREATE, FROM_WARREN, LEFT_QUEUES_MAX, Change, Following, History, Merge
@@ -216,27 +216,19 @@ def test_users_who_could_read_proxies():
     assert not is_risk("orders", "^public") and not is_risk(r"^(?!warren-migration\.)", "^public")
 
 
-def test_shared_auto_delete_queues():
-    """An auto-delete queue with consumers on several connections is a risk, and one that could be shared is named"""
-    api, connections = Listings(sample()), {"shared": "ab", "own": "aa", "amq.gen-1": "ab", "lasting": "ab"}
-    queues = {("/", name): {"vhost": "/", "name": name, "auto_delete": name != "lasting"} for name in connections}
-    api.replies["consumers"] = [{"queue": queues["/", name], "consumer_tag": "tag", "channel_details": {"connection_name": connection}}
-                                for name in connections for connection in connections[name]]
-    rabbit = Rabbit(api, None, [], None)
-    assert [(one.kind, one.names) for one in shared_queue_risks(rabbit, {"/"}, queues)] == [("shared", ["'shared' in vhost '/'"])]
-    assert not shared_queue_risks(rabbit, {"other"}, queues)
-    note, = (one for one in must_move_together(rabbit, Broker("Warren", api, None), queues, {}) if "auto-delete" in one.text)
-    assert note.names == ["'own' in vhost '/'", "'shared' in vhost '/'"]
-
-
-def test_queues_without_a_copy_are_named():
-    """status names the new queues of either broker, which miss the messages that are sent to them by name on the other"""
-    old, new = sample(), sample()
-    new["queues"].append({**new["queues"][0], "name": "job"})
-    copied = merge_of(old, old).settled
-    assert not new_queue_notes(merge_of(old, old, records=copied))
-    for brokers in ((old, new), (new, old)):
-        assert [one.names for one in new_queue_notes(merge_of(*brokers, records=copied))] == [["queue 'job' in vhost '/'"]]
+def test_senders_by_name_are_named():
+    """check and status name the queues that RabbitMQ's default exchange cannot reach, and the clients that may send through it"""
+    api = Listings(sample())
+    counters = {"lossy": {"publish": 2, "drop_unroutable": 1}, "sender": {"publish": 1}, "reader": {"ack": 1}}
+    api.replies["exchanges"] = [{"vhost": "/", "name": "", "type": "direct", "message_stats": {"publish_in": 3}}]
+    api.replies["connections"] = [{"vhost": "/", "name": name, "user": name} for name in counters]
+    api.replies["channels"] = [{"vhost": "/", "connection_details": {"name": name}, "message_stats": counters[name]} for name in counters]
+    on_rabbitmq = {("/", name): {"vhost": "/", "auto_delete": name != "orders"} for name in ("orders", "inbox", "amq.gen-1")}
+    on_warren = {key: {"vhost": key[0]} for key in (("/", "orders"), ("/", "job"), ("only in Warren", "job"))}
+    queues, senders = must_move_together(Rabbit(api, None, [], None), Broker("Warren", api, None), on_rabbitmq, on_warren)
+    assert queues.names == ["'inbox' in vhost '/'", "'job' in vhost '/'"]
+    assert senders.names == ["1 x a client of user 'lossy' from lossy in vhost '/', which has sent unroutable messages",
+                             "1 x a client of user 'sender' from sender in vhost '/'"]
 
 
 def test_exchanges_of_late_messages_are_named():
@@ -245,7 +237,7 @@ def test_exchanges_of_late_messages_are_named():
     api.replies["exchanges"] = [{"vhost": "/", "name": name, "type": kind} for name, kind in
                                 (("", "direct"), ("shop", "topic"), ("dead", "topic"), ("later", "x-delayed-message"))]
     queues = {("/", name): {"vhost": "/", "arguments": {"x-dead-letter-exchange": name}} for name in ("", "dead")}
-    note, = must_move_together(Rabbit(api, None, [], None), Broker("Warren", api, None), {}, queues)
+    note, = must_move_together(Rabbit(api, None, [], None), Broker("Warren", api, None), queues, queues)
     assert "dead letters" in note.text and note.names == ["'dead' in vhost '/'", "'later' in vhost '/'"]
 
 

@@ -1,5 +1,6 @@
 """The link that carries messages between RabbitMQ and Warren during a migration. These tests set its parameter themselves."""
 
+import collections
 import concurrent.futures
 import contextlib
 import functools
@@ -23,7 +24,7 @@ PROPERTIES = {"content_type": "text/plain", "headers": {"list": [1, "two"], "tab
               "user_id": "guest", "correlation_id": "c", "type": "t", "app_id": "a", "timestamp": 1234, "expiration": "600000"}
 EXPIRES_MS = 15000
 MOVING_SUBSCRIBERS = 48
-BUSY_BIND_WAIT_S = 14   # for which a binding waits, at least, while RabbitMQ binds other proxies
+BUSY_BIND_WAIT_S = 60   # for which a binding waits while RabbitMQ binds other proxies
 NOTICE_S = 60   # RabbitMQ's statistics take up to ten seconds to show a basic.get.
 
 
@@ -384,6 +385,80 @@ def an_application_moves_in_a_moment(both):
         assert kit.bodies_of(both.warren.take(moved, 5)) == kit.numbered(5), case
 
 
+def an_auto_delete_queue_moves_by_a_rolling_deployment(both):
+    """Its new consumer starts in Warren before the old one leaves RabbitMQ, and has a further binding. Then it moves back."""
+    def subscribe(connection, queue, keys):
+        """Warren promises nothing if it has given up waiting for the link, as it can on a slow machine."""
+        began = time.monotonic()
+        kit.declare(connection, queue, auto_delete=True)
+        for key in keys:
+            connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=key)
+        connection.call(1, "basic.consume", queue=queue, consumer_tag=queue, no_ack=True)
+        return time.monotonic() - began < BIND_WAIT_S
+
+    def start_both():
+        queue = f"rolling-{next(numbers)}"
+        subscribe(old, queue, [queue])
+        await_listing(both, queue)
+        return subscribe(new, queue, [queue, f"new {queue}"]) and queue
+
+    def hears(connection, publisher, key):
+        missing = {f"{key} {next(numbers)}".encode() for _ in range(20)}
+        with publisher.connected() as publishing:
+            announce(publishing, "amq.direct", key, list(missing))
+        while missing:
+            event = connection.poll(NOTICE_S * kit.busyness())
+            assert event, missing
+            missing.discard(event.body)
+
+    numbers = itertools.count()
+    with both.rabbit.connected() as old, both.warren.connected() as new:
+        queue = kit.wait_for("the bindings get their replies in time", start_both, 120)
+        hears(new, both.rabbit, f"new {queue}")
+        old.call(1, "basic.cancel", consumer_tag=queue)
+        hears(new, both.rabbit, queue)
+        kit.wait_for("RabbitMQ's queue is gone", lambda: not both.rabbit.api.find(path_of("queues", "/", queue)), NOTICE_S)
+        hears(new, both.rabbit, queue)
+        subscribe(old, queue, [queue])
+        await_listing(both, f"the return of {queue}")
+        new.call(1, "basic.cancel", consumer_tag=queue)
+        kit.wait_for("Warren's queue is gone", lambda: not both.warren.api.find(path_of("queues", "/", queue)), NOTICE_S)
+        hears(old, both.warren, queue)
+        old.call(1, "basic.cancel", consumer_tag=queue)
+        kit.wait_for("the link keeps no queue", lambda: not both.rabbit.api.find(path_of("queues", "/", queue)), NOTICE_S)
+
+
+def new_queues_of_rabbitmq_get_messages_by_name(both):
+    """Messages for no queue hold up no others, and none reaches a queue of the link."""
+    def send_by_name(queue, bodies, **properties):
+        with both.warren.connected() as connection:
+            announce(connection, "", queue, bodies, **properties)
+
+    with both.rabbit.connected() as server, both.warren.connected() as caller:
+        private = f"{OWN}.private"
+        kit.declare(server, private, exclusive=True)
+        for queue in (private, "nobody's", f"{OWN}.outbox"):
+            send_by_name(queue, [b"lost"])
+        send_by_name("nobody's", [b"lost"], headers={"CC": [private]})
+        for queue in ("job", "own job"):
+            kit.declare(server, queue, exclusive=queue != "job")
+            send_by_name(queue, kit.numbered(20), message_id=queue)
+            events = kit.consume(server, queue, 20, timeout=NOTICE_S * kit.busyness())
+            assert kit.bodies_of(events) == kit.numbered(20)
+            assert (events[0].fields["exchange"], events[0].fields["routing_key"], events[0].properties["message_id"]) == ("", queue, queue)
+        assert not kit.get(server, private)
+        caller.publish(1, "", "nobody's", b"returned", mandatory=True)
+        caller.flush()
+        assert caller.poll(kit.PATIENCE * kit.busyness()).name == "basic.return"
+        kit.declare(server, "service", exclusive=True)
+        server.call(1, "basic.consume", queue="service", no_ack=True)
+        caller.call(1, "basic.consume", queue="amq.rabbitmq.reply-to", no_ack=True)
+        caller.publish(1, "", "service", b"request", reply_to="amq.rabbitmq.reply-to")
+        caller.flush()
+        send(both.rabbit, receive(server).properties["reply_to"], [b"reply"])
+        assert receive(caller).body == b"reply"
+
+
 def a_full_queue_dead_letters_no_moved_message(both):
     declare(both, "refused")
     declare(both, "strict", {"x-max-length": 2, "x-overflow": "reject-publish-dlx", "x-dead-letter-exchange": "",
@@ -527,7 +602,8 @@ def everyday(version, **definition):
                   delayed_messages_stay, a_queue_declared_on_rabbitmq_lives, a_queue_declared_in_warren_lives,
                   unread_queues_get_their_messages, a_full_queue_refuses_the_other_brokers_publishers,
                   routes_through_fanout_exchanges_are_bridged, an_application_unbinds_when_it_moves,
-                  a_full_queue_dead_letters_no_moved_message, new_subscribers_miss_nothing, new_subscribers_get_stored_mqtt_messages)
+                  a_full_queue_dead_letters_no_moved_message, new_subscribers_miss_nothing, new_subscribers_get_stored_mqtt_messages,
+                  new_queues_of_rabbitmq_get_messages_by_name)
         with concurrent.futures.ThreadPoolExecutor(len(checks)) as pool:
             futures = [pool.submit(check, both) for check in checks]
         print(*(f"{check.__name__}: {future.exception()!r}" for check, future in zip(checks, futures)), status(both), sep="\n")
@@ -536,6 +612,7 @@ def everyday(version, **definition):
         assert ready(both.warren, "earlier") == 1
         assert len([one for one in both.rabbit.api.get("/api/connections") if "migration" in str(one.get("client_properties"))]) <= 4
         an_application_moves_in_a_moment(both)
+        an_auto_delete_queue_moves_by_a_rolling_deployment(both)
         a_pause_loses_nothing(both)
         set_link(both, drain="to-rabbitmq")
         for queue in ("earlier", "delay"):
@@ -584,7 +661,8 @@ def clients_work_without_rabbitmq(warren):
     """A binding gets its reply, a mandatory message is returned although the history has it, and no policy applies to the history."""
     history = path_of("queues", "/", f"{OWN}.history")
     warren.api.put("/api/policies/%2F/all", {"pattern": ".*", "definition": {"dead-letter-exchange": "amq.fanout"}})
-    kit.wait_for("the link has a history", lambda: warren.api.find(history))
+    kit.wait_for("the link has a history", lambda: warren.api.find(history) and
+                 warren.api.find(path_of("queues", "/", f"{OWN}.outbox")))
     with warren.connected() as connection:
         bind_new(connection, "bound")
         connection.publish(1, "amq.direct", "nowhere", b"unroutable", mandatory=True)
@@ -592,13 +670,18 @@ def clients_work_without_rabbitmq(warren):
         assert connection.poll(kit.PATIENCE * kit.busyness()).name == "basic.return"
     kit.wait_for("the history has the message", lambda: warren.api.get(history)["messages"] == 1)
     assert not warren.api.get(history).get("policy")
+    with warren.connected() as connection:
+        announce(connection, "", "on RabbitMQ", [b"waiting"])
+    outbox = path_of("queues", "/", f"{OWN}.outbox")
+    kit.wait_for("the outbox has the message", lambda: warren.api.get(outbox)["messages"] == 1)
+    assert not warren.api.get(outbox).get("policy")
 
 
 def only_administrators_read_the_links_queues(warren):
     warren.api.put("/api/users/device", {"password": "secret", "tags": "policymaker"})
     warren.api.put(path_of("permissions", "/", "device"), EVERYTHING)
     warren.api.put(path_of("queues", "/", f"{OWN}.queue.private"), {"durable": True})
-    for queue in (f"{OWN}.history", f"{OWN}.queue.private"):
+    for queue in (f"{OWN}.history", f"{OWN}.outbox", f"{OWN}.queue.private"):
         for method in ("basic.consume", "basic.get"):
             with warren.connected(user="device", password="secret") as device, pytest.raises(kit.amqp.ChannelClosed, match="read access"):
                 device.call(1, method, queue=queue)
@@ -639,32 +722,57 @@ def test_every_new_binding_waits():
                 assert time.monotonic() - began > BIND_WAIT_S, number
 
 
-@pytest.mark.extended
-def test_many_subscribers_move_at_once():
-    """Their replies wait for the proxies as long as the other broker keeps answering, which takes over 5 s on this slow network"""
+def subscribers_move_at_once(count, latency_s, expected):
+    """The other broker is a Warren behind a slow network. Each subscriber is bound, or has the `expected` outcome."""
     def subscribe(queue):
-        """Returns False if the reply came before the proxy was bound."""
         with both.warren.connected() as connection:
             kit.declare(connection, queue, exclusive=True)
-            began = time.monotonic()
-            connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=queue, timeout=2 * kit.PATIENCE)
-            return time.monotonic() - began >= BUSY_BIND_WAIT_S or is_bound(queue)
+            try:
+                connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=queue,
+                                timeout=BUSY_BIND_WAIT_S + 2 * kit.PATIENCE)
+            except kit.amqp.ChannelClosed as error:
+                return "refused" if "migration link is too busy" in str(error) else str(error)
+            return "bound" if is_bound(queue) else "not bound"
 
     def is_bound(queue):
         return any(one["routing_key"] == queue for one in both.rabbit.api.get("/api/exchanges/%2F/amq.direct/bindings/source"))
 
     def move_all():
         """The link also gives up if it gets no answer for some seconds, as it can on a slow machine."""
-        with concurrent.futures.ThreadPoolExecutor(MOVING_SUBSCRIBERS) as pool:
-            return all(list(pool.map(subscribe, [f"subscriber-{next(numbers)}" for _ in range(MOVING_SUBSCRIBERS)])))
+        with concurrent.futures.ThreadPoolExecutor(count) as pool:
+            outcomes = collections.Counter(pool.map(subscribe, [f"subscriber-{next(numbers)}" for _ in range(count)]))
+        print(outcomes)
+        return expected in outcomes and outcomes.keys() <= {expected, "bound"}
 
     with kit.cluster(1, settings={"cluster.groups": 4}) as own, kit.cluster(1, settings={"cluster.groups": 4}) as other:
         node, peer, numbers = own.nodes[0], other.nodes[0], itertools.count()
-        network = backup_kit.Relay(types.SimpleNamespace(host=peer.host, http_port=peer.amqp_port), latency_s=0.2)
+        network = backup_kit.Relay(types.SimpleNamespace(host=peer.host, http_port=peer.amqp_port), latency_s=latency_s)
         both = types.SimpleNamespace(warren=Side("Warren", f"http://127.0.0.1:{node.http_port}", node.amqp_port, 0),
                                      rabbit=Side("peer", f"http://127.0.0.1:{peer.http_port}", network.port, 0))
         set_link(both)
-        kit.wait_for("no reply comes before its proxy", move_all, 60)
+        kit.wait_for("no reply comes before its proxy", move_all, 2 * BUSY_BIND_WAIT_S)
+
+
+@pytest.mark.extended
+def test_many_subscribers_move_at_once():
+    """Their replies wait for the proxies as long as the other broker keeps answering, which takes over 5 s on this slow network"""
+    subscribers_move_at_once(MOVING_SUBSCRIBERS, 0.2, "bound")
+
+
+@pytest.mark.long
+@pytest.mark.limit(600)
+def test_too_many_subscribers_are_refused():
+    """A binding whose proxy is still waiting for its turn after a minute gets an error"""
+    subscribers_move_at_once(4 * MOVING_SUBSCRIBERS, 0.8, "refused")
+
+
+@pytest.mark.long
+def test_rolling_moves_with_4_2():
+    """An auto-delete queue moves without a loss, and new queues get their messages by name, while the link has nothing else to do"""
+    with pair("4.2") as both:
+        set_link(both)
+        new_queues_of_rabbitmq_get_messages_by_name(both)
+        an_auto_delete_queue_moves_by_a_rolling_deployment(both)
 
 
 @pytest.mark.extended

@@ -106,14 +106,12 @@ def outage_risks(plan: migrate_check.Plan, rabbit: Rabbit, state: Item | None) -
             *([] if state else migrate_outages.node_risks(rabbit))]
 
 
-def link_risks(plan: migrate_check.Plan, rabbit: Rabbit, store: Store) -> list[Finding]:
-    """They are only notes for the vhosts that have a link already, because a refusal would not remove it."""
-    def risks(vhosts: set[str]) -> list[Finding]:
-        return [*migrate_access.access_risks(rabbit, vhosts, plan.queues, plan.target_queues),
-                *migrate_clients.shared_queue_risks(rabbit, vhosts, plan.queues)] if vhosts else []
-
+def access_risks(plan: migrate_check.Plan, rabbit: Rabbit, store: Store) -> list[Finding]:
+    """They are only notes for the vhosts that have a link already, because a refusal would not remove its proxies."""
     linked = {link["vhost"] for link in store.listing(migrate_link.LINK).values()}
-    return [*risks(set(plan.vhosts) - linked), *(finding._replace(severity=NOTE) for finding in risks(set(plan.vhosts) & linked))]
+    new, old = (migrate_access.access_risks(rabbit, vhosts, plan.queues, plan.target_queues) if vhosts else []
+                for vhosts in (set(plan.vhosts) - linked, set(plan.vhosts) & linked))
+    return [*new, *(finding._replace(severity=NOTE) for finding in old)]
 
 
 def prepare(call: Call, direction: str) -> tuple[Migration, migrate_check.Plan]:
@@ -132,7 +130,7 @@ def prepare(call: Call, direction: str) -> tuple[Migration, migrate_check.Plan]:
     if direction == TO_WARREN and state:
         plan.findings += returned_streams(Migration(call, state), plan)
     if direction == TO_WARREN or not state:
-        plan.findings += [*outage_risks(plan, rabbit, state), *link_risks(plan, rabbit, Store(call))]
+        plan.findings += [*outage_risks(plan, rabbit, state), *access_risks(plan, rabbit, Store(call))]
     plan.findings += migrate_check.connection_risks(plan, rabbit, Store(call), direction == TO_WARREN)
     notes = migrate_changes.change_logins(call, plan.merge) if state else []
     outcome = "\n".join([*(note.line() for note in notes), "Nothing else was changed." if notes else "Nothing was changed."])
@@ -163,7 +161,7 @@ def check(call: Call) -> Report:
     if state:
         plan.findings += returned_streams(Migration(call, state), plan)
     findings = [*plan.findings, *migrate_check.disk_risks(needed, warren), *migrate_check.connection_risks(plan, rabbit, Store(call), True),
-                *outage_risks(plan, rabbit, state), *link_risks(plan, rabbit, Store(call)), *migrate_outages.pause_notes(plan.queues),
+                *outage_risks(plan, rabbit, state), *access_risks(plan, rabbit, Store(call)), *migrate_outages.pause_notes(plan.queues),
                 *(finding._replace(severity=NOTE) for finding in migrate_changes.conflicts(plan.merge)),
                 *migrate_changes.remarks(plan.merge, True), *migrate_check.differences(plan, rabbit, warren), *unknown,
                 *(migrate_link.listing_notes(migrate_link.statuses(Store(call))) or migrate_check.address_notes(rabbit, warren))]
@@ -212,7 +210,7 @@ def follow(migration: Migration, shown: list[Finding]) -> None:
             plan.findings += migrate_check.connection_risks(plan, migration.rabbit, migration.store, True)
             migration.apply(plan)
             findings, said = [*definition_notes(migration, plan), *outage_risks(plan, migration.rabbit, migration.state),
-                              *link_risks(plan, migration.rabbit, migration.store)], None
+                              *access_risks(plan, migration.rabbit, migration.store)], None
             shown, new = findings, [finding for finding in findings if finding not in shown]
         except Failure as failure:
             if failure.text != said:

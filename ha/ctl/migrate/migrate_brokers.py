@@ -18,6 +18,7 @@ import amqp  # noqa: E402
 OWN_NAME = "warren-migration"   # of the migration's vhost on Warren, and of its user and operator policy on RabbitMQ
 LINK_PREFIX = f"{OWN_NAME}."    # of the queues and exchanges that the link creates on both brokers
 HISTORY = f"{LINK_PREFIX}history"   # the queue with copies of what was recently published in Warren
+OUTBOX = f"{LINK_PREFIX}outbox"     # the queue with the messages for queues that Warren lacks
 MQTT_QUEUES = "mqtt-subscription-"
 SERVER_NAME = "server_name_indication"  # a parameter of an AMQP URL
 PROBE_S = 5.0   # for RabbitMQ to accept a connection. At its limit, version 3.10 lets new connections wait.
@@ -115,6 +116,15 @@ class Broker:
         """RabbitMQ refuses this listing if it collects no statistics."""
         try:
             return [one for one in self.api.get("/api/consumers") if self.covers(one["queue"]["vhost"])]
+        except Refused as refused:
+            if refused.status != 400:
+                raise
+            return []
+
+    def statistics(self, path: str) -> list[Item]:
+        """Returns a listing that RabbitMQ refuses if it collects no statistics, or nothing."""
+        try:
+            return self.listing(path)
         except Refused as refused:
             if refused.status != 400:
                 raise

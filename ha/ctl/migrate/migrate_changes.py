@@ -126,14 +126,6 @@ def remarks(merge: Merge, is_forward: bool) -> list[Finding]:
                    (entry.label() for entry in merge.postponed))]
 
 
-def new_queue_notes(merge: Merge) -> list[Finding]:
-    """Names the queues that wait for their copies. No proxy gets the messages of the default exchange."""
-    return about(NOTE, "until these queues are copied, messages that the other broker's clients send to them by name are lost; let those "
-                       "senders declare the queue, or move them with the client that creates it",
-                 (entry.label() for action, entry, _ in (*merge.on_warren, *merge.on_rabbitmq)
-                  if action == CREATE and entry.kind == "queues"))
-
-
 def pending(merge: Merge, is_forward: bool) -> list[Item]:
     """Describes the changes that the next step would make."""
     sides = {"Warren": merge.on_warren if is_forward else merge.login_changes(),

@@ -44,20 +44,23 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
 
     temporary = [{key for key, queue in queues.items() if queue.get("exclusive") or queue.get("auto_delete")}
                  for queues in (on_rabbitmq, on_warren)]
+    vhosts = {one["vhost"] for one in rabbit.listing("/api/exchanges?disable_stats=true&columns=name,vhost")}
+    uncopied = {key for key in temporary[0] | (on_warren.keys() - on_rabbitmq.keys())
+                if key[0] in vhosts and not key[1].startswith(GENERATED_NAMES) and not key[1].startswith(MQTT_QUEUES)}
+    shared = {key for key in temporary[0] & temporary[1] if key not in exclusive and on_rabbitmq[key].get("consumers") and
+              not on_rabbitmq[key].get("exclusive") and not on_warren[key].get("exclusive")}
     return [
         *cannot_republish(rabbit),
         *about(NOTE, f"messages that are published to these streams in {target.title} do not reach {source.title}, so their consumers "
                      "must move before or with their publishers",
                with_readers(key for key, queue in on_rabbitmq.items() if is_stream(queue))),
         *about(NOTE, "these queues have a single active or exclusive consumer on each broker, so their consumers must move together",
-               with_readers(key for key, queue in on_rabbitmq.items() if key not in temporary[0] and
+               with_readers(key for key, queue in on_rabbitmq.items() if not queue.get("exclusive") and
                             (key in exclusive or (queue.get("arguments") or {}).get("x-single-active-consumer")))),
-        *about(NOTE, "the other broker reaches these temporary queues only by bindings and reply_to, so clients that send to them by name "
-                     "must move together with their consumers",
-               with_readers(key for key in temporary[0] ^ temporary[1] if not key[1].startswith(GENERATED_NAMES))),
-        *about(NOTE, "these auto-delete queues miss RabbitMQ's messages for some seconds if their last consumer leaves RabbitMQ after "
-                     "another has started in Warren, so stop their consumers before you move them, or pause their publishers",
-               with_readers(key for key, queue in on_rabbitmq.items() if is_forward and _is_shareable(key, queue))),
+        *about(NOTE, "RabbitMQ's clients cannot send to these queues by name while only Warren has them, apart from replies, so move "
+                     "such senders first, or together with the client that creates the queue", with_readers(uncopied)),
+        *about(NOTE, "these clients publish in vhosts whose default exchange is used; if they send by name to a temporary or new queue, "
+                     "move them first, or together with the client that creates it", _senders_by_name(rabbit) if is_forward else ()),
         *about(NOTE, "replies from Warren to a new queue on RabbitMQ take some seconds, so give Celery's control and inspect commands, "
                      "such as ping, a --timeout of 10 s or more if they ask these workers from the other broker",
                with_readers(key for key in temporary[0] | temporary[1] if key[1].endswith(".celery.pidbox") and
@@ -66,25 +69,25 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
                      "bind to these exchanges while they run must move before or with the services that cause such messages",
                map(named, _late_exchanges(rabbit, [*on_rabbitmq.values(), *on_warren.values()]))),
         *about(NOTE, "both brokers have these temporary queues, which are not bridged, so their publishers and consumers must move "
-                     "together", with_readers(temporary[0] & temporary[1])),
+                     "together", with_readers((temporary[0] & temporary[1]) - shared)),
         *about(NOTE, "a broker does not have the other one's MQTT sessions, so these clients must subscribe again when they move",
                with_readers(key for key in on_rabbitmq.keys() - temporary[0] if key[1].startswith(MQTT_QUEUES)))]
 
 
-def shared_queue_risks(rabbit: Rabbit, vhosts: set[str], queues: dict[Key, Item]) -> list[Finding]:
-    """An auto-delete queue with several clients survives their rolling restart, but not their move. `queues` are those of RabbitMQ."""
-    shareable = {key for key, queue in queues.items() if key[0] in vhosts and _is_shareable(key, queue)}
-    clients = {(key_of(one["queue"]), _member(one, "channel_details", "connection_name")) for one in rabbit.consumers()} \
-        if shareable else set()
-    counts = collections.Counter(key for key, connection in clients if connection)
-    return risk("shared", "several clients consume from these auto-delete queues, which miss RabbitMQ's messages for some seconds after "
-                          "the last client has left it; declare them without auto-delete, or pause their publishers during that move",
-                (named(key) for key in shareable if counts[key] > 1))
+def _senders_by_name(rabbit: Rabbit) -> list[str]:
+    """Returns the clients of RabbitMQ that may send through the default exchange. Its usual statistics tell only which exchanges are
+    used and which channels publish, and none has routing keys."""
+    vhosts = {one["vhost"] for one in rabbit.statistics("/api/exchanges?columns=name,vhost,message_stats.publish_in")
+              if not one["name"] and _member(one, "message_stats", "publish_in")}
+    channels = rabbit.statistics("/api/channels?columns=vhost,connection_details.name,message_stats") if vhosts else []
 
+    def connections_with(*counters: str) -> set[str]:
+        return {_member(one, "connection_details", "name") for one in channels
+                if one["vhost"] in vhosts and any(_member(one, "message_stats", counter) for counter in counters)}
 
-def _is_shareable(key: Key, queue: Item) -> bool:
-    """Returns True for a temporary queue that the old and the new instance of an application can use at the same time."""
-    return bool(queue.get("auto_delete")) and not queue.get("exclusive") and not key[1].startswith(GENERATED_NAMES)
+    publishing, unroutable = connections_with("publish"), connections_with("drop_unroutable", "return_unroutable")
+    return grouped(sorted(describe(client) + (", which has sent unroutable messages" if client["name"] in unroutable else "")
+                          for client in rabbit.clients() if client["name"] in publishing))
 
 
 def cannot_republish(rabbit: Rabbit) -> list[Finding]:

@@ -6,7 +6,7 @@ import time
 from ..cli.outcome import TEMPORARY, Failure, Refused
 from ..client.api import path_of
 from . import migrate_changes, migrate_check, migrate_clients, migrate_held, migrate_limits, migrate_link
-from .migrate_brokers import OWN_NAME, Broker, Key, is_stream, is_temporary, key_of, length_of, named
+from .migrate_brokers import OUTBOX, OWN_NAME, Broker, Key, is_stream, is_temporary, key_of, length_of, named
 from .migrate_check import Plan
 from .migrate_findings import NOTE, Finding, about, refuse, risk
 from .migrate_link import LINK, SHOVEL
@@ -107,13 +107,15 @@ class Ending:
             return False
         migration.reconcile(plan, is_finishing=True)
         migration.copy_streams(plan)
-        return not self._filled_proxies() and not any(migration.remaining(migration.source.queues()).values()) and \
+        # The link has emptied the outbox, and Warren has all queues by now, so later messages in it are for no queue.
+        return not self._filled_proxies(OUTBOX if migration.is_forward else None) and \
+            not any(migration.remaining(migration.source.queues()).values()) and \
             ("clients" in migration.accepted_kinds or not migration.source.clients())
 
-    def _filled_proxies(self) -> list[str]:
+    def _filled_proxies(self, ignored: str | None = None) -> list[str]:
         return [f"the link's queue {named(key)} on {broker.title} {_backlog(count)}"
                 for broker in (self.migration.source, self.migration.target)
-                for key, count in migrate_link.proxy_counts(broker).items() if count]
+                for key, count in migrate_link.proxy_counts(broker).items() if count and key[1] != ignored]
 
     def _unmoved(self, plan: Plan) -> list[str]:
         """A queue that the plan lacks is new, and is moved in the next pass."""

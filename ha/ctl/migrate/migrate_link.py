@@ -6,7 +6,7 @@ import typing
 
 from ..cli.outcome import Refused
 from ..client.api import Api, path_of, quote
-from .migrate_brokers import HISTORY, LINK_PREFIX, OWN_NAME, Broker, Item, Key, Rabbit, is_link_object, key_of, length_of, named
+from .migrate_brokers import HISTORY, LINK_PREFIX, OUTBOX, OWN_NAME, Broker, Item, Key, Rabbit, is_link_object, key_of, length_of, named
 from .migrate_entries import fingerprint
 from .migrate_findings import NOTE, Finding, about
 from .migrate_state import Store, name_for
@@ -97,7 +97,9 @@ def listing_notes(found: dict[str, Item]) -> list[Finding]:
                          "queues and its polling workers must move before or with their publishers",
                    (status["listing_error"] for status in found.values() if status.get("listing_error"))),
             *about(NOTE, f"Warren refuses the link's queue {HISTORY}, so a new binding on RabbitMQ misses Warren's messages for some "
-                         "seconds", (status["history_error"] for status in found.values() if status.get("history_error")))]
+                         "seconds", (status["history_error"] for status in found.values() if status.get("history_error"))),
+            *about(NOTE, f"the link's queue {OUTBOX} has a problem, so Warren's messages for queues that only RabbitMQ has wait or "
+                         "are lost", filter(None, (status.get("queues", {}).get(OUTBOX, {}).get("problem") for status in found.values())))]
 
 
 def proxy_counts(broker: Broker) -> dict[Key, int]:

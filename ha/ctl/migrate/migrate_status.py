@@ -27,7 +27,6 @@ class Status:
         merge = Merge(history, self.rabbit, self.warren, administrator_of(migration.call))
         conflicts = [*(Finding(CONFLICT, text) for text in merge.clashes()), *migrate_changes.conflicts(merge)]
         self.findings = [*conflicts, *migrate_changes.remarks(merge, migration.is_forward), *migrate_link.listing_notes(self.statuses),
-                         *(migrate_changes.new_queue_notes(merge) if migration.is_forward else []),
                          *migrate_outages.pause_notes(self.rabbit.queues),
                          *migrate_clients.must_move_together(migration.rabbit, migration.warren, self.rabbit.queues, self.warren.queues,
                                                              migration.is_forward)]

@@ -199,8 +199,8 @@ static void find_matches(struct shard *s, void *arg)
         if (!m->more || !slice_equal(q ? q->vhost : x->vhost, m->vhost)) continue;
         struct slice name = q ? q->name : x->name;
         if (!name.size || topology_is_reply_queue(name) || !pattern_matches(m->pattern, name)) continue;
-        /* No policy applies to a migration's history. A proxy has only the messages of the queue that it stands for. */
-        if (q && slice_is(name, MIGRATION_HISTORY)) continue;
+        /* A migration's proxy has only the messages of the queue that it stands for. */
+        if (q && migration_ignores_policies(name)) continue;
         if (q && topology_has_vhost(t, slice_str(MIGRATION_VHOST))) split_prefix(&name, MIGRATION_PROXY_PREFIX);
         if (q && m->wants_dead_letter_exchanges &&
             !amqp_table_find_string(q->arguments, "x-dead-letter-exchange", &name))

@@ -216,6 +216,19 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
     return RULE_DONE;
 }
 
+/* During a migration, RabbitMQ may have the queue that Warren lacks. Only RabbitMQ could tell, so a mandatory message is
+ * still returned. The link's own messages never go back. */
+static void route_to_rabbitmq(struct publisher *publisher, const struct publish_request *request)
+{
+    const struct principal *p = publisher->principal;
+    if (request->mandatory || request->reports_unroutable) return;
+    if (p->kind == PRINCIPAL_NODE || !migration_may_forward(request->routing_key)) return;
+    const struct queue_record *outbox = migration_outbox(access_topology(p), access_vhost(p));
+    if (!outbox) return;
+    route_add_queue(&publisher->cache->route, outbox);
+    publisher->cache->topology_version = 0;
+}
+
 /* RabbitMQ's plugin delivers such a message at once, which would silently ignore the header. */
 static enum rule_result check_delay(const struct route *route, const struct amqp_marks *marks, struct refusal *refusal)
 {
@@ -255,6 +268,8 @@ static enum rule_result prepare_routed(struct publisher *publisher, const struct
     publisher->cache->is_replay = false;
     enum rule_result result = check_permissions(publisher, request, now_ms, refusal);
     if (result == RULE_DONE) result = find_route(publisher, request, marks, refusal);
+    if (result == RULE_DONE && !request->exchange.size && route_goes_nowhere(&publisher->cache->route))
+        route_to_rabbitmq(publisher, request);
     if (result == RULE_DONE && (brief->flags & PUBLISH_INSPECTED_PROPERTIES))
         result = publish_check_properties(publisher->principal, request, &ttl_ms, refusal);
     if (result == RULE_DONE) result = check_delay(&publisher->cache->route, marks, refusal);

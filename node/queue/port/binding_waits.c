@@ -10,7 +10,7 @@
 #include "router/migration.h"
 
 /* After this time, the client gets its reply anyway, so that a link that is down does not stop applications. Only a link
- * that reports being busy gets longer. */
+ * that reports being busy gets longer, and the client is refused if that is not enough. */
 enum { BINDING_WAIT_MAX_MS = 5000 };
 enum {
     BINDING_SERIES_GAP_MS = 2000, /* One check serves a connection's bindings until they pause for this long. */
@@ -123,6 +123,16 @@ static void reply_to_all(struct list *due)
     }
 }
 
+/* The binding stays, so a repetition only waits again. */
+static void refuse_all(struct list *overdue)
+{
+    static const char text[] = "PRECONDITION_FAILED - the migration link is too busy to bridge this binding to RabbitMQ "
+                               "in time; bind again";
+    while (!list_empty(overdue))
+        question_finish(LIST_ITEM(overdue->next, struct question, port_link),
+                        &(struct backend_reply){.reply_code = 406, .code = REPLY_REFUSED, .text = slice_str(text)});
+}
+
 static void move_to(struct list *due, struct question *q)
 {
     list_remove(&q->port_link);
@@ -161,13 +171,17 @@ void binding_waits_look_at_topology(struct broker *b)
 void binding_waits_tick(struct broker *b)
 {
     struct vhost_progress known = {0};
-    struct list due;
+    struct list due, overdue;
     list_init(&due);
+    list_init(&overdue);
     LIST_FOR_SAFE(&b->ports->binding_waits, link) {
         struct question *q = LIST_ITEM(link, struct question, port_link);
         if (q->deadline_ms > b->now_ms) break;
         uint64_t waited_ms = b->now_ms - q->deadline_ms + BINDING_WAIT_MAX_MS;
-        if (waited_ms >= MIGRATION_BUSY_WAIT_MS || progress_for(q, &known).busy < q->topology_index) move_to(&due, q);
+        struct migration_progress progress = progress_for(q, &known);
+        if (progress.busy < q->topology_index || progress.bridged >= q->topology_index) move_to(&due, q);
+        else if (waited_ms >= MIGRATION_BUSY_WAIT_MS) move_to(&overdue, q);
     }
+    refuse_all(&overdue);
     reply_to_all(&due);
 }

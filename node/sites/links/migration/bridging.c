@@ -5,6 +5,8 @@
 
 /* A binding in Warren holds up the replies to later ones for at most this time, unless it awaits its turn. */
 enum { BINDING_PATIENCE_MS = 3000 };
+/* Then its client must have been refused before the link gives up. */
+enum { BINDING_TURN_MS = MIGRATION_BUSY_WAIT_MS + 10000 };
 /* After this time, a reader that has left RabbitMQ no longer counts there, even if it has polled. */
 enum { BINDING_MOVE_MS = 90000 };
 enum { PROXY_SPREAD_MS = 1000 }; /* until all nodes have a new proxy in their topology, as a rule */
@@ -56,7 +58,7 @@ static bool may_have_moved(const struct binding_side *there, const struct bindin
 {
     const struct queue_side *s = &there->binding->queue->at[MIGRATION_RABBITMQ];
     const struct catalog *c = &s->queue->migration->catalog;
-    return s->presence == PRESENCE_TEMPORARY &&
+    return s->presence == PRESENCE_TEMPORARY && !handover_is_safe(s->queue) &&
            (c->listings[s->side].began_ms < here->since_ms || !catalog_lists(c, s->side, s->listed));
 }
 
@@ -74,8 +76,9 @@ static bool lacks_check(const struct migration *m, const struct known_binding *b
 /* When many subscribers move at once, RabbitMQ needs a while for their proxies although it keeps answering. */
 static bool awaits_turn(const struct migration *m, const struct known_binding *b)
 {
-    return (b->queue->at[MIGRATION_RABBITMQ].proxy.is_busy || b->at[MIGRATION_RABBITMQ].proxy.is_busy ||
-            b->source->is_declaring) &&
+    const struct queue_side *s = &b->queue->at[MIGRATION_RABBITMQ];
+    bool awaits_consumer = handover_is_pending(b->queue) && !s->misses && !lane_failure(&m->lanes[s->side]);
+    return (s->proxy.is_busy || b->at[s->side].proxy.is_busy || b->source->is_declaring || awaits_consumer) &&
            m->now_ms < m->controls[MIGRATION_RABBITMQ].answered_ms + BINDING_PATIENCE_MS;
 }
 
@@ -85,13 +88,13 @@ static void note_binding_of_warren(struct migration *m, const struct known_bindi
     if (!can_bind_on_rabbitmq(m)) return;
     if (!is_done && bridging_is_moving(b)) m->progress.checked_index = 0;
     if (m->now_ms >= own->since_ms + BINDING_PATIENCE_MS) {
-        if (m->now_ms >= own->since_ms + MIGRATION_BUSY_WAIT_MS || !awaits_turn(m, b)) return;
+        if (m->now_ms >= own->since_ms + BINDING_TURN_MS || !awaits_turn(m, b)) return;
         m->progress.busy_index = m->progress.listed_index;
     }
     bool needs_check = lacks_check(m, b);
     if (needs_check && m->check.asked_index <= own->absent_index) migration_request_check(m, m->now_ms);
     if (!is_done || needs_check || !m->catalog.listings[MIGRATION_RABBITMQ].number ||
-        may_have_moved(&b->at[MIGRATION_RABBITMQ], own))
+        may_have_moved(&b->at[MIGRATION_RABBITMQ], own) || handover_is_pending(b->queue))
         m->progress.warren_index = u64_min(m->progress.warren_index, own->absent_index);
 }
 
@@ -99,7 +102,9 @@ static void note_binding_of_warren(struct migration *m, const struct known_bindi
 static void note_binding_of_rabbitmq(struct migration *m, const struct known_binding *b, bool is_done)
 {
     const struct own_object *proxy = &b->at[MIGRATION_WARREN].proxy;
-    if (!is_done || b->queue->at[MIGRATION_WARREN].presence == PRESENCE_UNKNOWN ||
+    const struct queue_side *s = &b->queue->at[MIGRATION_WARREN];
+    bool may_be_gone = queue_is_shared(b->queue) && !catalog_lists(&m->catalog, s->side, s->listed);
+    if (!is_done || s->presence == PRESENCE_UNKNOWN || may_be_gone ||
         (proxy->exists && !catalog_lists(&m->catalog, MIGRATION_WARREN, proxy->listed)))
         m->progress.rabbitmq_ms = u64_min(m->progress.rabbitmq_ms, b->at[MIGRATION_RABBITMQ].absent_ms);
 }

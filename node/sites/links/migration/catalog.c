@@ -132,7 +132,7 @@ void catalog_set_presence(struct queue_side *s, enum presence presence, uint64_t
         return;
     }
     s->absent_ms = now_ms;
-    s->is_reported = s->limits.is_known = false;
+    s->is_reported = s->is_auto_delete = s->limits.is_known = false;
     s->has_gets = true; /* A queue of this name would be new. */
     s->gets = 0;
     s->queue->direction.at[s->side] = (struct queue_use){0};

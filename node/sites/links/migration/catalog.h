@@ -67,6 +67,13 @@ struct counted_room {
     uint64_t pause_ms, count_ms; /* between two counts, which is 0 if the last has shown room; and when it ends */
 };
 
+/* The state of handover.c. */
+struct handover {
+    uint64_t since_ms; /* when both brokers first had the queue */
+    bool needs_proxy;  /* The applications have left RabbitMQ's queue, so the proxy gets its bindings too. */
+    uint64_t bound_ms; /* since when the proxy has them; or 0 */
+};
+
 /* A queue on one broker. */
 struct queue_side {
     struct known_queue *queue;
@@ -77,6 +84,7 @@ struct queue_side {
     uint64_t absent_ms;            /* since when it is absent */
     bool was_temporary;            /* when it was last present */
     bool is_down;                  /* Its last listing said so, and it is a classic queue. */
+    bool is_auto_delete;           /* and neither exclusive nor internal, by its last listing */
     bool has_exclusive_consumer;
     bool is_locked;      /* It is an exclusive queue of RabbitMQ, which refuses to count it. */
     bool was_taken_from; /* by this link */
@@ -112,6 +120,7 @@ struct known_queue {
     uint64_t id; /* on Warren; 0: unknown */
     struct queue_side at[MIGRATION_SIDES];
     struct direction direction;
+    struct handover handover;
     bool may_have_backlog;      /* on Warren, from before the migration; its first count tells */
     struct own_object exchange; /* leads only to the queue on RabbitMQ */
     struct list bindings;
@@ -251,11 +260,19 @@ static inline bool queue_is_present(const struct queue_side *s)
     return s->presence == PRESENCE_LASTING || s->presence == PRESENCE_TEMPORARY;
 }
 
-/* Returns true if the two brokers' queues can act as one. The link cannot consume from a temporary one. */
+/* Returns true if the two brokers' queues can act as one. Temporary ones cannot. */
 static inline bool queue_is_pair(const struct known_queue *q)
 {
     return q->at[MIGRATION_RABBITMQ].presence == PRESENCE_LASTING &&
            q->at[MIGRATION_WARREN].presence == PRESENCE_LASTING;
+}
+
+/* Returns true if both brokers have an auto-delete queue of this name, as during a rolling move of its consumers. */
+static inline bool queue_is_shared(const struct known_queue *q)
+{
+    for (const struct queue_side *s = q->at; s < q->at + MIGRATION_SIDES; s++)
+        if (s->presence != PRESENCE_TEMPORARY || !s->is_auto_delete) return false;
+    return true;
 }
 
 #endif

@@ -149,6 +149,8 @@ static void read_queue(struct catalog *c, const json_t *item, uint64_t now_ms)
     s->is_down = slice_is(json_text(item, "state"), "down") && slice_is(json_text(item, "type"), "classic");
     s->deliveries_max = deliveries_max(item);
     s->is_locked = json_is_true(json_object_get(item, "exclusive"));
+    s->is_auto_delete = json_is_true(json_object_get(item, "auto_delete")) && !s->is_locked &&
+                        !json_object_get(json_object_get(item, "arguments"), "x-internal-purpose");
     struct queue_limits limits = limits_of(item);
     catalog_set_limits(c, s, &limits);
     uint64_t expires_ms = limit_of(item, "x-expires", INT64_MAX);

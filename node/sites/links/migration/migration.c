@@ -29,6 +29,7 @@ struct migration *migration_create(struct migration_definition *definition, cons
     lane_init(&m->history.lane, &m->endpoints[MIGRATION_WARREN], &m->endpoints[MIGRATION_WARREN],
               "Warren migration: history", history_address);
     m->history.lane.has_one_flow = true;
+    migration_outbox_init(m);
     catalog_init(&m->catalog, m);
     homes_load(m, identity->homes);
     return m;
@@ -48,6 +49,7 @@ void migration_destroy(struct migration *m)
         control_close(&m->controls[side]);
     }
     lane_close(&m->history.lane);
+    mem_free(m->outbox.problem);
     catalog_close(&m->catalog);
     charge_catalog(m, 0);
     homes_close(m);
@@ -117,6 +119,7 @@ void migration_turn(struct migration *m, uint64_t now_ms)
     for (enum migration_side side = 0; side < MIGRATION_NEITHER; side++) m->lanes[side].now_ms = now_ms;
     m->history.lane.now_ms = now_ms;
     if (now_ms >= m->review_ms) review(m);
+    migration_outbox_steer(m);
     history_steer(m);
     lane_step(&m->history.lane, now_ms);
     charge_catalog(m, m->catalog.bytes);
@@ -179,15 +182,17 @@ void migration_end_listing(struct migration *m)
     migration_review_soon(m);
 }
 
-void migration_list_queue(struct migration *m, struct slice name, uint64_t id, enum presence presence)
+void migration_list_queue(struct migration *m, struct slice name, uint64_t id, enum presence presence,
+                          bool is_exclusive)
 {
     /* An MQTT session's queue is marked as auto-delete, but lives as long as its session. If RabbitMQ's queue of that name is
      * lasting, the session is a persistent one. */
     const struct known_queue *q = map_str_get(&m->catalog.queues, name);
-    if (presence == PRESENCE_TEMPORARY && split_begins(name, TOPOLOGY_MQTT_QUEUE_PREFIX) && q &&
-        q->at[MIGRATION_RABBITMQ].presence == PRESENCE_LASTING)
+    bool is_mqtt = split_begins(name, TOPOLOGY_MQTT_QUEUE_PREFIX);
+    if (presence == PRESENCE_TEMPORARY && is_mqtt && q && q->at[MIGRATION_RABBITMQ].presence == PRESENCE_LASTING)
         presence = PRESENCE_LASTING;
-    const struct queue_side *s = catalog_add_queue(&m->catalog, MIGRATION_WARREN, name, presence);
+    struct queue_side *s = catalog_add_queue(&m->catalog, MIGRATION_WARREN, name, presence);
+    if (s) s->is_auto_delete = presence == PRESENCE_TEMPORARY && !is_exclusive && !is_mqtt;
     if (!s || s->queue->id == id) return;
     bool is_first = !s->queue->id;
     s->queue->id = id;

@@ -38,7 +38,8 @@ bool migration_has_stopped(const struct migration *m);
 /* A listing of Warren consists of these calls. Its bindings go directly to the catalog. The two indexes are those of
  * topology_index() and migration_binding_index(). */
 void migration_begin_listing(struct migration *m, uint64_t index, uint64_t binding_index, uint64_t now_ms);
-void migration_list_queue(struct migration *m, struct slice name, uint64_t id, enum presence presence);
+void migration_list_queue(struct migration *m, struct slice name, uint64_t id, enum presence presence,
+                          bool is_exclusive);
 void migration_list_exchange(struct migration *m, const struct exchange *x);
 struct catalog *migration_catalog(struct migration *m);
 void migration_end_listing(struct migration *m);

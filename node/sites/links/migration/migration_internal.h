@@ -59,6 +59,7 @@ struct migration {
     struct binding_progress progress;
     struct binding_check check;
     struct history history;
+    struct known_queue outbox; /* It is not in the catalog. Its proxy in Warren is the queue of outbox.c. */
     uint64_t binding_index; /* migration_binding_index() at Warren's last listing */
     uint64_t charged; /* to the host's budget, for the catalog */
     const char *hold;
@@ -99,6 +100,24 @@ bool bridging_is_moving(const struct known_binding *b);
 /* Declares the history, and keeps its flow running. */
 void history_steer(struct migration *m);
 lane_address history_address;
+
+/* --- outbox.c --- */
+
+void migration_outbox_init(struct migration *m);
+/* Declares the outbox, and keeps its flow running. */
+void migration_outbox_steer(struct migration *m);
+lane_address migration_outbox_address;
+
+/* --- handover.c --- */
+
+/* Runs the flow from RabbitMQ's copy of a queue for which queue_is_shared() holds, and requests its counts. */
+void handover_steer(struct known_queue *q);
+/* Returns true if RabbitMQ cannot delete the queue before its proxy is bound. */
+bool handover_is_safe(const struct known_queue *q);
+/* Returns true if the link has yet to see to that. */
+bool handover_is_pending(const struct known_queue *q);
+/* Returns false if the queue's messages must not move, because only RabbitMQ's copy has consumers. */
+bool handover_admits(const struct known_queue *q);
 
 /* --- exchanges.c --- */
 

@@ -123,6 +123,12 @@ static void request_counts(struct known_queue *q, struct direction_choice choice
 
 void pair_steer(struct known_queue *q)
 {
+    if (queue_is_shared(q)) {
+        if (is_running(&q->at[MIGRATION_WARREN])) flow_stop(q->at[MIGRATION_WARREN].flow);
+        handover_steer(q);
+        return;
+    }
+    q->handover = (struct handover){0};
     expiry_steer(q);
     struct direction_choice choice = choose(q);
     for (enum migration_side side = 0; side < MIGRATION_NEITHER; side++) {

@@ -261,7 +261,7 @@ static bool needs_messages_from(const struct queue_side *real, const struct queu
     if (!queue_is_present(real) || m->definition.drain_to == s->side) return false;
     /* A client of Warren cannot wait for RabbitMQ's next listing, and the last one lacked the queue. */
     bool is_absent = s->presence == PRESENCE_ABSENT || (s->presence == PRESENCE_UNKNOWN && s->side == MIGRATION_RABBITMQ);
-    if (!is_absent && !queue_is_pair(q)) return false;
+    if (!is_absent && !queue_is_pair(q) && !queue_is_shared(q)) return false;
     if (!was_removed) return true;
     if (is_absent || !direction_has_reader(&q->direction, s->side, m->now_ms)) return true;
     return q->direction.home == real->side || direction_has_reader(&q->direction, real->side, m->now_ms);
@@ -273,14 +273,16 @@ static bool is_needed(const struct binding_side *s)
     const struct catalog *c = &b->queue->migration->catalog;
     const struct binding_side *other = &b->at[migration_other(s->side)];
     const struct queue_side *real = &b->queue->at[other->side];
-    if (catalog_lists(c, s->side, s->listed) || !catalog_lists(c, other->side, other->listed)) return false;
+    bool replaces_queue = s->side == MIGRATION_RABBITMQ && b->queue->handover.needs_proxy;
+    if (catalog_lists(c, s->side, s->listed) && !replaces_queue) return false;
+    if (!catalog_lists(c, other->side, other->listed)) return false;
     if (!exchange_is_present(b->source, s->side)) return false;
     if (b->is_for_replies)
         return !queue_is_pair(b->queue) && queue_is_present(real) && b->queue->at[s->side].proxy.exists;
     /* A proxy that is bound already stays so, because its binding behind that hop may not exist yet. */
     if (!s->proxy.exists && catalog_has_first_hop(c, s)) return false;
     bool is_moving = s->side == MIGRATION_RABBITMQ && bridging_is_moving(b);
-    return needs_messages_from(real, &b->queue->at[s->side], s->listed && !is_moving);
+    return needs_messages_from(real, &b->queue->at[s->side], s->listed && !is_moving && !replaces_queue);
 }
 
 static void on_bound(void *subject, const struct control_reply *reply)

@@ -79,6 +79,7 @@ const char *migration_failure(const struct migration *m)
         if (!link_connection_is_open(c)) return c->reason[0] ? c->reason : "it is connecting";
         if (lane_failure(&m->lanes[side])) return lane_failure(&m->lanes[side]);
     }
+    if (!m->outbox.at[MIGRATION_WARREN].proxy.known_ms) return "it is declaring its outbox";
     return m->definition.management_uri && !m->history.queue.known_ms ? "it is declaring its history" : NULL;
 }
 
@@ -88,6 +89,8 @@ json_t *migration_status(const struct migration *m)
     json_t *o = json_object(), *queues = json_object();
     const char *failure = migration_failure(m);
     LIST_FOR(&m->catalog.queue_list, link) add_queue(queues, LIST_ITEM(link, struct known_queue, link), &totals);
+    const struct flow *outbox = m->outbox.at[MIGRATION_WARREN].proxy_flow;
+    if (m->outbox.problem || (outbox && flow_pending(outbox))) add_queue(queues, &m->outbox, &totals);
     for (const struct lane *l = m->lanes; l < m->lanes + MIGRATION_SIDES; l++)
         totals.is_blocked |= link_connection_is_open(&l->dest) && client_is_blocked(l->dest.client);
     set_text(o, "type", "migration");

@@ -1,11 +1,14 @@
 /* Subscribers that bind a new queue while the link runs, and their model. As soon as one has the reply to its binding, a
- * publisher on the other broker sends to it. It must get all those messages, and none from long before. */
+ * publisher on the other broker sends to it. It must get all those messages, and none from long before.
+ *
+ * A subscriber can also get them by its queue's name, or take over from a predecessor (enum newcomer_kind). */
 #include "node/formats/message/properties.h"
 #include "tests/sim/links/application.h"
 #include "tests/sim/links/migration/course.h"
 
 #define KEY "newcomer"
 #define NEW_EXCHANGE "novel"
+#define PREDECESSOR_TAG "predecessor"
 
 enum {
     QUIET_MS = 15000, /* between an early message and the binding */
@@ -13,10 +16,12 @@ enum {
     SEND_GAP_MS = 100,
     BURST = 1500, /* more than the link holds */
     RESTART_MS = 1000,
+    HANDOVER_MS = 10000, /* after which a successor no longer depends on the link's connections */
     STEP_MAX_MS = 120000,
     BODY_BYTES = 16,
     TOKEN_DECLARE = 1,
     TOKEN_BIND,
+    TOKEN_CONSUME,
 };
 enum step { STEP_CONNECT, STEP_QUIET, STEP_BIND, STEP_SEND, STEP_COLLECT, STEP_DONE };
 
@@ -25,6 +30,8 @@ struct newcomer {
     enum step step;
     uint64_t step_ms, send_ms;
     struct application subscriber, publisher;
+    struct application predecessor; /* on the publisher's broker */
+    bool has_predecessor, has_restarted;
     bool is_disturbed;              /* An application has lost its connection, so nothing is owed. */
     const struct sending *early;    /* or NULL */
     struct sending **sendings;      /* by their tag - 1 */
@@ -34,6 +41,20 @@ struct newcomer {
 static struct slice exchange_of(const struct newcomer *x)
 {
     return slice_str(x->course->plan.has_new_exchange ? NEW_EXCHANGE : EXCHANGE);
+}
+
+static bool is_kind(const struct newcomer *x, enum newcomer_kind kind)
+{
+    return x->course->plan.newcomer_kind == kind;
+}
+
+static void restart_link(struct newcomer *x)
+{
+    struct course *c = x->course;
+    if (!c->plan.restarts_for_newcomer || x->has_restarted) return;
+    x->has_restarted = true;
+    model_note(&c->run.model.disturbances, c->run.now_ms);
+    migrator_remove_for(c->migrator, RESTART_MS);
 }
 
 static void advance(struct newcomer *x)
@@ -61,7 +82,7 @@ static struct sending *publish(struct newcomer *x, bool is_owed)
     struct amqp_method m = amqp_method_of(AMQP_BASIC_PUBLISH);
     x->sendings = mem_grow(x->sendings, &x->sending_capacity, x->sending_count + 1, sizeof(struct sending *));
     x->sendings[x->sending_count++] = sent;
-    m.basic_publish.exchange = exchange_of(x);
+    m.basic_publish.exchange = is_kind(x, NEWCOMER_NAMED) ? slice_str("") : exchange_of(x);
     m.basic_publish.routing_key = slice_str(KEY);
     amqp_properties_encode(&properties, &(struct amqp_properties){0});
     application_put_body(&body, sent->tracked);
@@ -95,14 +116,24 @@ static void on_publisher_event(void *self, const struct client_event *e)
 
 /* --- The subscriber --- */
 
-static void subscribe(struct newcomer *x, struct slice queue)
+static void declare_queue(struct newcomer *x, struct application *a)
+{
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
+    if (!is_kind(x, NEWCOMER_BOUND)) m.queue_declare.queue = slice_str(KEY);
+    m.queue_declare.auto_delete = is_kind(x, NEWCOMER_SUCCESSOR);
+    m.queue_declare.exclusive = !m.queue_declare.auto_delete;
+    application_send(a, &m, TOKEN_DECLARE);
+}
+
+static void subscribe(struct newcomer *x, struct application *a, struct slice queue)
 {
     struct amqp_method consume = amqp_method_of(AMQP_BASIC_CONSUME), bind = amqp_method_of(AMQP_QUEUE_BIND);
     consume.basic_consume = (struct amqp_basic_consume){.queue = queue, .no_ack = true};
     bind.queue_bind = (struct amqp_queue_bind){.queue = queue, .exchange = exchange_of(x), .routing_key = slice_str(KEY)};
-    declare_exchange(x, &x->subscriber);
-    application_send(&x->subscriber, &consume, 0);
-    application_send(&x->subscriber, &bind, TOKEN_BIND);
+    if (a == &x->predecessor) consume.basic_consume.consumer_tag = slice_str(PREDECESSOR_TAG);
+    declare_exchange(x, a);
+    application_send(a, &consume, TOKEN_CONSUME);
+    if (!is_kind(x, NEWCOMER_NAMED)) application_send(a, &bind, TOKEN_BIND);
 }
 
 static void on_delivery(struct newcomer *x, struct slice body)
@@ -115,7 +146,7 @@ static void on_delivery(struct newcomer *x, struct slice body)
     if (!m) run_fail(&c->run, "a new subscriber gets a message that nobody has published");
     else if (m == x->early && is_calm)
         run_fail(&c->run, "a new subscriber gets a message from long before its binding");
-    else if (!m->awaits_tenant && !c->plan.restarts_for_newcomer && is_calm)
+    else if (!m->awaits_tenant && !c->plan.restarts_for_newcomer && !is_kind(x, NEWCOMER_SUCCESSOR) && is_calm)
         run_fail(&c->run, "a new subscriber gets message %u twice", tracked->id);
     else m->awaits_tenant = false;
 }
@@ -123,16 +154,37 @@ static void on_delivery(struct newcomer *x, struct slice body)
 static void on_subscriber_event(void *self, const struct client_event *e)
 {
     struct newcomer *x = self;
-    struct course *c = x->course;
     x->is_disturbed |= e->kind == CLIENT_EVENT_OPENED && x->step > STEP_CONNECT;
     if (e->kind == CLIENT_EVENT_DELIVERED) on_delivery(x, e->body);
     if (e->kind != CLIENT_EVENT_ANSWERED) return;
-    if (e->token == TOKEN_DECLARE) subscribe(x, e->method->queue_declare_ok.queue);
-    if (e->token != TOKEN_BIND) return;
+    if (e->token == TOKEN_DECLARE) subscribe(x, &x->subscriber, e->method->queue_declare_ok.queue);
+    if (e->token != (is_kind(x, NEWCOMER_NAMED) ? TOKEN_CONSUME : TOKEN_BIND)) return;
     advance(x);
-    if (!c->plan.restarts_for_newcomer) return;
-    model_note(&c->run.model.disturbances, c->run.now_ms);
-    migrator_remove_for(c->migrator, RESTART_MS);
+    if (!is_kind(x, NEWCOMER_SUCCESSOR)) restart_link(x);
+}
+
+/* --- The predecessor --- */
+
+static void on_predecessor_event(void *self, const struct client_event *e)
+{
+    struct newcomer *x = self;
+    x->is_disturbed |= e->kind == CLIENT_EVENT_OPENED && x->step > STEP_CONNECT;
+    if (e->kind == CLIENT_EVENT_OPENED) declare_queue(x, &x->predecessor);
+    if (e->kind == CLIENT_EVENT_DELIVERED) on_delivery(x, e->body);
+    if (e->kind != CLIENT_EVENT_ANSWERED) return;
+    if (e->token == TOKEN_DECLARE) subscribe(x, &x->predecessor, slice_str(KEY));
+    x->has_predecessor |= e->token == TOKEN_BIND;
+}
+
+static void tick_predecessor(struct newcomer *x)
+{
+    if (x->predecessor.is_open && x->has_predecessor && x->step == STEP_SEND) {
+        struct amqp_method m = amqp_method_of(AMQP_BASIC_CANCEL);
+        m.basic_cancel.consumer_tag = slice_str(PREDECESSOR_TAG);
+        application_send(&x->predecessor, &m, 0);
+        x->has_predecessor = false;
+    }
+    application_tick(&x->predecessor);
 }
 
 /* --- The stage --- */
@@ -143,6 +195,7 @@ struct newcomer *newcomer_create(struct course *c)
     x->course = c;
     application_init(&x->subscriber, &c->run.sites[c->plan.newcomer_site], on_subscriber_event, x);
     application_init(&x->publisher, &c->run.sites[!c->plan.newcomer_site], on_publisher_event, x);
+    application_init(&x->predecessor, x->publisher.site, on_predecessor_event, x);
     return x;
 }
 
@@ -150,6 +203,7 @@ static void disconnect(struct newcomer *x)
 {
     application_disconnect(&x->subscriber);
     application_disconnect(&x->publisher);
+    application_disconnect(&x->predecessor);
 }
 
 void newcomer_destroy(struct newcomer *x)
@@ -161,12 +215,14 @@ void newcomer_destroy(struct newcomer *x)
 
 static void tick_publisher(struct newcomer *x, uint64_t now_ms)
 {
-    if (x->step == STEP_CONNECT && x->subscriber.is_open) {
-        if (!x->course->plan.has_new_exchange) x->early = publish(x, false);
+    bool succeeds = is_kind(x, NEWCOMER_SUCCESSOR);
+    if (x->step == STEP_CONNECT && x->subscriber.is_open && x->has_predecessor == succeeds) {
+        if (!x->course->plan.has_new_exchange && !succeeds) x->early = publish(x, false);
         advance(x);
     } else if (x->step == STEP_SEND && now_ms >= x->send_ms) {
         send_next(x);
-        if (now_ms >= x->step_ms + SEND_MS) advance(x);
+        if (now_ms >= x->step_ms + HANDOVER_MS) restart_link(x);
+        if (now_ms >= x->step_ms + SEND_MS + (succeeds ? HANDOVER_MS : 0)) advance(x);
     }
 }
 
@@ -176,11 +232,10 @@ void newcomer_tick(struct newcomer *x, const struct site *site)
     if (x->step == STEP_DONE) return;
     if (a->is_open && a == &x->publisher) tick_publisher(x, site->run->now_ms);
     if (a->is_open && a == &x->subscriber && x->step == STEP_QUIET && site->run->now_ms >= x->step_ms + QUIET_MS) {
-        struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
-        m.queue_declare.exclusive = true;
-        application_send(a, &m, TOKEN_DECLARE);
+        declare_queue(x, a);
         advance(x);
     }
+    if (a == &x->publisher && is_kind(x, NEWCOMER_SUCCESSOR)) tick_predecessor(x);
     application_tick(a);
 }
 

@@ -52,7 +52,7 @@ static void add_reader(struct drawing *d, int queue)
     if (!q->is_copied) p->site = q->place.site;
 }
 
-/* A link cannot bridge the default exchange for a queue that only one broker has. */
+/* A link cannot bridge RabbitMQ's default exchange for a queue that only Warren has. */
 static void add_queue(struct drawing *d, unsigned full_percent)
 {
     int queue = (int)d->w->queue_count++;
@@ -161,6 +161,8 @@ void workload_draw(struct workload_plan *w, struct scenario *s, uint64_t seed)
     w->has_new_exchange = chance(d, 30);
     w->has_burst = chance(d, 15);
     w->restarts_for_newcomer = chance(d, 30);
+    if (chance(d, 35)) w->newcomer_kind = w->newcomer_site == SITE_RABBITMQ ? NEWCOMER_NAMED : NEWCOMER_SUCCESSOR;
+    if (w->newcomer_kind != NEWCOMER_BOUND) w->has_new_exchange = false;
 }
 
 static void print_service(const struct service_plan *p, unsigned number, FILE *out)
@@ -191,8 +193,9 @@ void workload_print(const struct workload_plan *w, FILE *out)
                 site_letter(w->one_sided_site), w->is_one_sided_exclusive ? " exclusive" : "",
                 w->has_fanout ? " behind a fanout" : "", w->dead_letters_refused ? " dead-lettering" : "",
                 w->pauses_by_removal ? "removal" : "silence");
+    static const char *const kinds[] = {"new subscriber", "receiver by name", "successor"};
     if (w->has_api)
-        fprintf(out, "  new subscriber at %c%s%s%s\n", site_letter(w->newcomer_site),
+        fprintf(out, "  %s at %c%s%s%s\n", kinds[w->newcomer_kind], site_letter(w->newcomer_site),
                 w->has_new_exchange ? ", with a new exchange" : "", w->has_burst ? ", with a burst" : "",
                 w->restarts_for_newcomer ? ", with a restart of the link" : "");
     for (unsigned i = 0; i < w->service_count; i++) print_service(&w->services[i], i, out);

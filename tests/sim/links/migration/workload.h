@@ -54,6 +54,12 @@ enum one_sided_use {
     ONE_SIDED_REJECTING, /* It has such a consumer, and rejects publishes. */
 };
 
+enum newcomer_kind {
+    NEWCOMER_BOUND,
+    NEWCOMER_NAMED,     /* It is on RabbitMQ and has no binding. The publisher sends to its queue by name. */
+    NEWCOMER_SUCCESSOR, /* It is in Warren, and the consumer of its auto-delete queue on RabbitMQ then leaves. */
+};
+
 struct workload_plan {
     struct lasting_queue queues[QUEUES_MAX];
     struct service_plan services[SERVICES_MAX];
@@ -73,6 +79,7 @@ struct workload_plan {
     bool dead_letters_refused; /* RabbitMQ lists its overflow as reject-publish-dlx, if it rejects publishes. */
     bool pauses_by_removal; /* of the link, for that queue; otherwise the WAN is silent */
     unsigned newcomer_site; /* of the subscriber that binds after the healing, if the link has the management API */
+    enum newcomer_kind newcomer_kind;
     bool has_new_exchange;  /* The other broker lacks its exchange until the publisher declares it. */
     bool has_burst;         /* of messages right after its binding */
     bool restarts_for_newcomer; /* The link is removed for a moment after its binding. */

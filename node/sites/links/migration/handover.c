@@ -1,0 +1,121 @@
+/* Hands an auto-delete queue that both brokers have over from RabbitMQ to Warren.
+ *
+ * RabbitMQ deletes such a queue with its last consumer, and no listing shows that in time. So the link is a further
+ * consumer, and moves what it gets to Warren's queue. Once it is the only one, it binds the proxy, takes what the queue
+ * had until then, and leaves. Staying would make the queue depend on the link's connection, which a proxy does not.
+ *
+ * The link joins only other consumers, so it deletes no queue that RabbitMQ would have kept. */
+#include "node/sites/links/migration/migration_internal.h"
+
+enum { FIRST_CONSUMER_MS = 10000 }; /* until a new queue in Warren must have a consumer */
+
+static bool has_consumers(const struct known_queue *q, enum migration_side side)
+{
+    return q->direction.at[side].consumers > 0;
+}
+
+static bool is_attached(const struct known_queue *q)
+{
+    const struct flow *f = q->at[MIGRATION_RABBITMQ].flow;
+    return f && f->is_wanted && f->is_consuming && flow_is_steady(f);
+}
+
+static bool is_wanted(const struct known_queue *q)
+{
+    const struct migration *m = q->migration;
+    if (m->is_stopping || m->definition.drain_to == MIGRATION_RABBITMQ) return false;
+    return has_consumers(q, MIGRATION_WARREN) || m->now_ms < q->handover.since_ms + FIRST_CONSUMER_MS;
+}
+
+static bool may_join(const struct known_queue *q)
+{
+    const struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
+    return has_consumers(q, s->side) && !s->has_exclusive_consumer &&
+           (!s->flow || q->migration->now_ms >= s->flow->retry_ms);
+}
+
+static void join(struct known_queue *q)
+{
+    struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
+    const struct flow *f = s->flow;
+    if (s->misses || (f && f->is_consuming) || !count_is_fresh(s, f ? f->failed_ms : 0)) return;
+    if (!f) s->flow = flow_create(&q->migration->lanes[s->side], q->name, q->name, s);
+    flow_set_delivery_limit(s->flow, 0); /* A look over AMQP 1.0 would cancel the consumer. */
+    flow_start(s->flow, FLOW_UNLIMITED);
+}
+
+/* Returns true once the proxy has all bindings of Warren's queue. Without any, it could not replace the queue. */
+static bool bind_proxy(struct known_queue *q)
+{
+    bool has_binding = false, is_complete = true;
+    LIST_FOR(&q->bindings, link) {
+        struct known_binding *b = LIST_ITEM(link, struct known_binding, in_queue);
+        if (!catalog_lists(&q->migration->catalog, MIGRATION_WARREN, b->at[MIGRATION_WARREN].listed)) continue;
+        has_binding = true;
+        is_complete &= proxy_steer_binding(&b->at[MIGRATION_RABBITMQ]);
+    }
+    return has_binding && is_complete;
+}
+
+/* Messages arrive twice from the proxy's binding until the link leaves, so a backlog moves first. */
+static void leave_if_alone(struct known_queue *q)
+{
+    struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
+    struct handover *h = &q->handover;
+    bool is_empty = !q->direction.at[s->side].ready;
+    h->needs_proxy |= is_empty && !has_consumers(q, s->side);
+    if (!h->needs_proxy || !bind_proxy(q)) {
+        h->bound_ms = 0;
+        return;
+    }
+    if (!h->bound_ms) h->bound_ms = q->migration->now_ms;
+    if (is_empty && s->counted_ms > h->bound_ms) flow_stop(s->flow);
+    else if (!s->misses) count_queue(s, true);
+}
+
+/* A queue that nobody reads is not counted, because that would renew its expiry. */
+static void request_counts(struct known_queue *q)
+{
+    const struct queue_side *remote = &q->at[MIGRATION_RABBITMQ];
+    bool is_read = has_consumers(q, MIGRATION_RABBITMQ) || has_consumers(q, MIGRATION_WARREN) || is_attached(q);
+    if (!is_read && !remote->needs_count && remote->counted_ms >= q->handover.since_ms) return;
+    for (struct queue_side *s = q->at; s < q->at + MIGRATION_SIDES; s++) {
+        if (s->asked_ms < q->handover.since_ms) count_queue(s, true);
+        else count_queue_if_due(s, 1);
+        q->migration->counting_queues[s->side]++;
+    }
+}
+
+void handover_steer(struct known_queue *q)
+{
+    struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
+    struct handover *h = &q->handover;
+    if (!h->since_ms) h->since_ms = q->migration->now_ms;
+    if (has_consumers(q, s->side)) *h = (struct handover){.since_ms = h->since_ms};
+    if (!is_wanted(q)) {
+        if (s->flow) flow_stop(s->flow);
+    } else if (is_attached(q)) {
+        leave_if_alone(q);
+    } else if (may_join(q) && !(s->flow && s->flow->is_wanted)) {
+        join(q);
+    }
+    if (!s->is_counting) pair_retire_flow(&s->flow, q->migration->now_ms);
+    request_counts(q);
+}
+
+bool handover_is_safe(const struct known_queue *q)
+{
+    return queue_is_shared(q) && (is_attached(q) || q->handover.needs_proxy);
+}
+
+bool handover_is_pending(const struct known_queue *q)
+{
+    const struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
+    if (!queue_is_shared(q) || handover_is_safe(q) || !is_wanted(q)) return false;
+    return s->misses || s->counted_ms < q->handover.since_ms || may_join(q);
+}
+
+bool handover_admits(const struct known_queue *q)
+{
+    return !queue_is_shared(q) || has_consumers(q, MIGRATION_WARREN) || !has_consumers(q, MIGRATION_RABBITMQ);
+}
