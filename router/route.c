@@ -309,7 +309,7 @@ bool route_continue(struct topology *t, const struct route_query *query, struct 
     while (t->pending_count) visit(&w, t->pending[--t->pending_count]);
     table_index_close(&w.headers);
     sort_and_unite(route);
-    if (w.has_proxy) drop_needless_proxies(t, v, route);
+    if (w.has_proxy && topology_has_vhost(t, slice_str(MIGRATION_VHOST))) drop_needless_proxies(t, v, route);
     return true;
 }
 

@@ -1,3 +1,4 @@
+#include "router/migration.h"
 #include "tests/unit/router/harness.h"
 
 static void declare_queues(struct topology *t, unsigned count)
@@ -375,6 +376,7 @@ static void a_migration_s_proxy_gets_only_what_its_queue_does_not(void **state)
     (void)state;
     struct topology *t = topology_create(HARNESS_GROUPS);
     declare_exchange(t, "x", "topic");
+    accepted(t, registry_set_command(REGISTRY_VHOST, S(""), S(MIGRATION_VHOST), S(""), S("{}")));
     declare_queue(t, "warren-migration.queue.q0");
     accepted(t, bind_of("x", "warren-migration.queue.q0", "#"));
     expect_route(t, "x", "both", "warren-migration.queue.q0");

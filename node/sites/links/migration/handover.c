@@ -7,7 +7,10 @@
  * The link joins only other consumers, so it deletes no queue that RabbitMQ would have kept. */
 #include "node/sites/links/migration/migration_internal.h"
 
-enum { FIRST_CONSUMER_MS = 10000 }; /* until a new queue in Warren must have a consumer */
+enum {
+    FIRST_CONSUMER_MS = 10000, /* until a new queue in Warren must have a consumer */
+    IN_FLIGHT_MS = 2000,       /* until the link has the messages that were routed just before the proxy was bound */
+};
 
 static bool has_consumers(const struct known_queue *q, enum migration_side side)
 {
@@ -69,8 +72,8 @@ static void leave_if_alone(struct known_queue *q)
         return;
     }
     if (!h->bound_ms) h->bound_ms = q->migration->now_ms;
-    if (is_empty && s->counted_ms > h->bound_ms) flow_stop(s->flow);
-    else if (!s->misses) count_queue(s, true);
+    if (is_empty && s->counted_ms > h->bound_ms + IN_FLIGHT_MS) flow_stop(s->flow);
+    else if (!s->misses && q->migration->now_ms > h->bound_ms + IN_FLIGHT_MS) count_queue(s, true);
 }
 
 /* A queue that nobody reads is not counted, because that would renew its expiry. */
@@ -91,7 +94,7 @@ void handover_steer(struct known_queue *q)
     struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
     struct handover *h = &q->handover;
     if (!h->since_ms) h->since_ms = q->migration->now_ms;
-    if (has_consumers(q, s->side)) *h = (struct handover){.since_ms = h->since_ms};
+    if (has_consumers(q, s->side) && is_attached(q)) *h = (struct handover){.since_ms = h->since_ms};
     if (!is_wanted(q)) {
         if (s->flow) flow_stop(s->flow);
     } else if (is_attached(q)) {
