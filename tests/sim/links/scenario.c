@@ -257,6 +257,7 @@ static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault
     cluster->shards = ONE_OF(d, 1, 1, 1, 1, 1, 1, 2, 0);
     cluster->replace_failed_after_ms = 0;
     cluster->faults[FAULT_WIPE] = false;
+    cluster->node_id_max = 0; /* It was drawn for another number of nodes. */
     cluster->fault_gap_ms = ONE_OF(d, 3000, 6000, 10000);
     for (enum fault fault = 0; fault < FAULT_WIPE; fault++) {
         bool moves_links = fault == FAULT_KILL || fault == FAULT_RESTART || fault == FAULT_ROLLING_RESTART;
