@@ -24,6 +24,7 @@ PROPERTIES = {"content_type": "text/plain", "headers": {"list": [1, "two"], "tab
               "user_id": "guest", "correlation_id": "c", "type": "t", "app_id": "a", "timestamp": 1234, "expiration": "600000"}
 EXPIRES_MS = 15000
 MOVING_SUBSCRIBERS = 48
+HANDOVER_SHARE = 100    # of an auto-delete queue's backlog, which Warren gets while RabbitMQ has consumers
 BUSY_BIND_WAIT_S = 60   # for which a binding waits while RabbitMQ binds other proxies
 NOTICE_S = 60   # RabbitMQ's statistics take up to ten seconds to show a basic.get.
 
@@ -428,6 +429,24 @@ def an_auto_delete_queue_moves_by_a_rolling_deployment(both):
         kit.wait_for("the link keeps no queue", lambda: not both.rabbit.api.find(path_of("queues", "/", queue)), NOTICE_S)
 
 
+def a_backlog_outlives_a_consumer_in_warren(both):
+    """Warren deletes its auto-delete queue with that consumer, so it gets only a share while RabbitMQ has another one."""
+    queue, bodies = "canary", kit.numbered(3 * HANDOVER_SHARE)
+    with both.rabbit.connected() as old, both.warren.connected() as new:
+        for connection in (old, new):
+            kit.declare(connection, queue, auto_delete=True)
+            connection.call(1, "basic.qos", prefetch_count=1)
+            connection.call(1, "basic.consume", queue=queue, consumer_tag=queue)
+        await_listing(both, queue)
+        with both.rabbit.connected() as publishing:
+            announce(publishing, "", queue, bodies)
+        kit.wait_for("Warren has its share", lambda: ready(both.warren, queue) >= HANDOVER_SHARE - 1, NOTICE_S)
+        await_listing(both, f"the share of {queue}")
+        assert ready(both.warren, queue) <= HANDOVER_SHARE
+        new.call(1, "basic.cancel", consumer_tag=queue)
+        kit.wait_for("the rest is back", lambda: ready(both.rabbit, queue) >= len(bodies) - HANDOVER_SHARE - 2, NOTICE_S)
+
+
 def new_queues_of_rabbitmq_get_messages_by_name(both):
     """Messages for no queue hold up no others, and none reaches a queue of the link."""
     def send_by_name(queue, bodies, **properties):
@@ -773,6 +792,7 @@ def test_rolling_moves_with_4_2():
         set_link(both)
         new_queues_of_rabbitmq_get_messages_by_name(both)
         an_auto_delete_queue_moves_by_a_rolling_deployment(both)
+        a_backlog_outlives_a_consumer_in_warren(both)
 
 
 @pytest.mark.extended

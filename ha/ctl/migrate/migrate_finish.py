@@ -129,7 +129,8 @@ class Ending:
                 trouble = migrate_link.trouble_of(statuses.get(name), what, key[1])
                 found.append(f"queue {named(key)} {_backlog(count)}: {trouble or f'its {what} is running'}")
         # The link itself is not waited for, so that empty queues can be verified even if the nodes no longer reach RabbitMQ.
-        found += [f"'{name}' holds {status['pending']} messages" for name, status in statuses.items() if status.get("pending")]
+        found += [f"'{name}' holds {status['pending']} messages" + (f": {reason}" if (reason := status.get("undeliverable_reason")) else "")
+                  for name, status in statuses.items() if status.get("pending")]
         return [*found, *self._filled_proxies()]
 
     def _stop_links(self) -> list[str]:

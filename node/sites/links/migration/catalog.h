@@ -72,6 +72,7 @@ struct handover {
     uint64_t since_ms; /* when both brokers first had the queue */
     bool needs_proxy;  /* The applications have left RabbitMQ's queue, so the proxy gets its bindings too. */
     uint64_t bound_ms; /* since when the proxy has them; or 0 */
+    uint64_t limit;    /* While RabbitMQ's queue has other consumers, its flow moves only so many messages in all. */
 };
 
 /* A queue on one broker. */

@@ -10,6 +10,8 @@
 enum {
     FIRST_CONSUMER_MS = 10000, /* until a new queue in Warren must have a consumer */
     IN_FLIGHT_MS = 2000,       /* until the link has the messages that were routed just before the proxy was bound */
+    SHARE = 100,               /* messages that may wait in Warren's queue while RabbitMQ's has other consumers */
+    RECOUNT_MS = 20,           /* at least, between two counts that look for room for another share */
 };
 
 static bool has_consumers(const struct known_queue *q, enum migration_side side)
@@ -43,6 +45,7 @@ static void join(struct known_queue *q)
     const struct flow *f = s->flow;
     if (s->misses || (f && f->is_consuming) || !count_is_fresh(s, f ? f->failed_ms : 0)) return;
     if (!f) s->flow = flow_create(&q->migration->lanes[s->side], q->name, q->name, s);
+    q->handover.limit = 0;
     flow_set_delivery_limit(s->flow, 0); /* A look over AMQP 1.0 would cancel the consumer. */
     flow_start(s->flow, FLOW_UNLIMITED);
 }
@@ -76,6 +79,17 @@ static void leave_if_alone(struct known_queue *q)
     else if (!s->misses && q->migration->now_ms > h->bound_ms + IN_FLIGHT_MS) count_queue(s, true);
 }
 
+/* Warren deletes its queue with its own last consumer, so a backlog stays on RabbitMQ while it is read there. */
+static void renew_share(struct known_queue *q)
+{
+    struct queue_side *local = &q->at[MIGRATION_WARREN];
+    const struct flow *f = q->at[MIGRATION_RABBITMQ].flow;
+    if (local->counted_ms > f->progress_ms && !q->direction.at[local->side].ready)
+        q->handover.limit = f->relay.accepted + SHARE;
+    else if (f->waiting_count && !local->misses && q->migration->now_ms >= local->asked_ms + RECOUNT_MS)
+        count_queue(local, true);
+}
+
 /* A queue that nobody reads is not counted, because that would renew its expiry. */
 static void request_counts(struct known_queue *q)
 {
@@ -94,10 +108,11 @@ void handover_steer(struct known_queue *q)
     struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
     struct handover *h = &q->handover;
     if (!h->since_ms) h->since_ms = q->migration->now_ms;
-    if (has_consumers(q, s->side) && is_attached(q)) *h = (struct handover){.since_ms = h->since_ms};
+    if (has_consumers(q, s->side) && is_attached(q)) *h = (struct handover){.since_ms = h->since_ms, .limit = h->limit};
     if (!is_wanted(q)) {
         if (s->flow) flow_stop(s->flow);
     } else if (is_attached(q)) {
+        renew_share(q);
         leave_if_alone(q);
     } else if (may_join(q) && !(s->flow && s->flow->is_wanted)) {
         join(q);
@@ -120,5 +135,7 @@ bool handover_is_pending(const struct known_queue *q)
 
 bool handover_admits(const struct known_queue *q)
 {
-    return !queue_is_shared(q) || has_consumers(q, MIGRATION_WARREN) || !has_consumers(q, MIGRATION_RABBITMQ);
+    if (!queue_is_shared(q) || !has_consumers(q, MIGRATION_RABBITMQ)) return true;
+    const struct relay *r = &q->at[MIGRATION_RABBITMQ].flow->relay;
+    return has_consumers(q, MIGRATION_WARREN) && r->accepted + relay_pending(r) < q->handover.limit;
 }

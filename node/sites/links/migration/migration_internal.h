@@ -116,7 +116,8 @@ void handover_steer(struct known_queue *q);
 bool handover_is_safe(const struct known_queue *q);
 /* Returns true if the link has yet to see to that. */
 bool handover_is_pending(const struct known_queue *q);
-/* Returns false if the queue's messages must not move, because only RabbitMQ's copy has consumers. */
+/* Returns false if the next message of the flow from RabbitMQ's copy must wait, because that copy has other consumers and
+ * Warren's has none, or has got its share. */
 bool handover_admits(const struct known_queue *q);
 
 /* --- exchanges.c --- */
