@@ -11,12 +11,18 @@ enum {
     FILE_PERCENT = 60,
     MANIFEST_PERCENT = 30,
     STATE_PERCENT = 15, /* of the replicas */
+    FOLDER_SIZE = 64,
 };
 
 static bool has_suffix(const char *path, const char *suffix)
 {
     size_t size = strlen(path), suffix_size = strlen(suffix);
     return size >= suffix_size && !strcmp(path + size - suffix_size, suffix);
+}
+
+static void format_folder(char folder[static FOLDER_SIZE], uint32_t group)
+{
+    snprintf(folder, FOLDER_SIZE, "/groups/%u/", group);
 }
 
 static struct engine *engine_of(const struct sim_node *n, uint32_t group)
@@ -39,6 +45,17 @@ static bool has_three_voters(struct world *w, uint32_t group)
     return voters >= 3;
 }
 
+/* Several groups can borrow from one file of the log. */
+static bool is_shared_with_small_group(const struct sim_node *n, const char *path)
+{
+    for (uint32_t group = 1; group < n->w->placement.group_count; group++) {
+        char folder[FOLDER_SIZE];
+        format_folder(folder, group);
+        if (disk_file_has_name(n->disk, path, folder) && !has_three_voters(n->w, group)) return true;
+    }
+    return false;
+}
+
 static void truncate_file(struct fs *fs, const char *path, uint64_t size)
 {
     struct file *file;
@@ -53,6 +70,7 @@ static void damage_file(struct swarm *s, struct sim_node *n, const char *path)
     unsigned flips = (unsigned)DRAW(s->random, 1, 1, 1, 1, 1, 20, 0);
     if (!random_percent(s->random, has_suffix(path, "manifest") ? MANIFEST_PERCENT : FILE_PERCENT)) return;
     if (disk_file_has_name(n->disk, path, ".wal")) return; /* A node with a damaged log rejoins, which wipes.c covers. */
+    if (is_shared_with_small_group(n, path)) return;
     if (!flips) {
         truncate_file(disk_fs(n->disk), path, offset);
         world_say(s->w, "node %u: %s is cut off at offset %" PRIu64, n->id, path, offset);
@@ -76,10 +94,10 @@ static void damage_state(struct swarm *s, struct sim_node *n, uint32_t group)
 void bit_flips_inject(struct swarm *s, struct sim_node *n)
 {
     for (uint32_t group = 1; group < s->w->placement.group_count; group++) {
-        char folder[64];
+        char folder[FOLDER_SIZE];
         const char *path;
         if (!has_three_voters(s->w, group)) continue;
-        snprintf(folder, sizeof folder, "/groups/%u/", group);
+        format_folder(folder, group);
         for (size_t i = 0; (path = disk_name(n->disk, folder, i)); i++) damage_file(s, n, path);
         damage_state(s, n, group);
     }
