@@ -118,6 +118,7 @@ def test_older_copies_that_have_served_continue_when_the_latest_one_starts():
                 assert kit.bodies_of(kit.consume(connection, queue, len(SENT) + 2)) == [*SENT, b"meanwhile", b"new"]
         replica, = (latest.dir / "data/retired").glob(f"{group}-*")
         assert replica.name in str(on(latest, "recover"))
+        kit.terminate(latest)       # If the cluster has kept this node's Raft group 0, the export reads the names from it.
         export = subprocess.check_output([kit.binary(), "--export-replica", replica])
         assert export.count(b'"kept"') >= len(SENT)
 
