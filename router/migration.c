@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/split.h"
 #include "router/json.h"
+#include "router/members.h"
 #include "router/topology_internal.h"
 
 const struct queue_record *migration_history(const struct topology *t, struct slice vhost)
@@ -75,6 +76,29 @@ const struct queue_record *migration_outbox(const struct topology *t, struct sli
     bool is_ending = json_is_string(json_object_get(definition, "drain"));
     json_decref(definition);
     return is_ending ? NULL : topology_queue(t, vhost, slice_str(MIGRATION_OUTBOX));
+}
+
+struct slice migration_kept_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX])
+{
+    snprintf(name, TOPOLOGY_NAME_MAX, MIGRATION_KEPT_PREFIX "%016llx", (unsigned long long)hash_slice(vhost));
+    return slice_str(name);
+}
+
+bool migration_is_kept_list(const struct registry_item *item)
+{
+    return item->kind == REGISTRY_PARAMETER && slice_is(item->vhost, MIGRATION_VHOST) &&
+           slice_is(item->name, MIGRATION_STATE_COMPONENT) && split_begins(item->detail, MIGRATION_KEPT_PREFIX);
+}
+
+bool migration_keeps_queue(const struct topology *t, const struct queue_record *queue)
+{
+    char name[TOPOLOGY_NAME_MAX], id[24];
+    struct slice own = slice_str(MIGRATION_VHOST);
+    if (!queue->auto_delete || topology_level(t) < LEVEL_OF_VERSION_1_1 || !topology_has_vhost(t, own)) return false;
+    const struct registry_item *list = registry_find(t, REGISTRY_PARAMETER, own, slice_str(MIGRATION_STATE_COMPONENT),
+                                                     migration_kept_name(queue->vhost, name));
+    snprintf(id, sizeof id, " %llu ", (unsigned long long)queue->id);
+    return list && memmem(list->value.data, list->value.size, id, strlen(id));
 }
 
 struct slice migration_check_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX])

@@ -55,6 +55,16 @@ struct slice migration_bridged_name(struct slice vhost, char name[static TOPOLOG
 /* Appends the value of that parameter. `link` is the name of the link's own parameter. */
 void migration_put_bridged(struct buf *value, const char *link, struct migration_progress progress);
 
+/* A link can keep auto-delete queues beyond their last consumer. It saves their IDs in a state parameter, as a JSON string
+ * with a space before and after each. That ends with the migration's vhost at the latest. */
+#define MIGRATION_KEPT_PREFIX "kept "
+/* Returns the name of that parameter. The result borrows `name`. */
+struct slice migration_kept_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX]);
+/* Returns true if `item` is such a parameter. Like a policy, it changes the settings of queues. */
+bool migration_is_kept_list(const struct registry_item *item);
+/* Returns true if the queue is in its vhost's list. */
+bool migration_keeps_queue(const struct topology *t, const struct queue_record *queue);
+
 /* Returns the name of the state parameter in which nodes ask the link to list RabbitMQ at once. Its value is the index
  * that `checked` is to reach. The result borrows `name`. */
 struct slice migration_check_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX]);

@@ -7,6 +7,7 @@
 #include "router/kafka_topic.h"
 #include "router/members.h"
 #include "router/members_internal.h"
+#include "router/migration.h"
 #include "router/policy.h"
 #include "router/shovel_progress.h"
 #include "router/topology_internal.h"
@@ -107,7 +108,7 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
     if (is_policy(item.kind) && withheld_policy_release(t, &item)) changes_policy = true;
     if (changes_policy) custody_note_policy_set(t, item.vhost, item.value);
     registry_put(t, &item);
-    if (changes_policy) policy_changed(t);
+    if (changes_policy || ((r->created || new_words) && migration_is_kept_list(&item))) policy_changed(t);
 }
 
 static void not_there(struct topology_result *r, const struct registry_item *item)
@@ -169,7 +170,8 @@ void registry_clear(struct topology *t, const struct topology_command *c, bool c
     if (is_policy(key.kind) || is_topic_config(&key)) custody_note_policy_change(t, key.vhost);
     if (is_policy(key.kind)) withheld_policy_release(t, &key);
     registry_remove(t, &key);
-    if (is_policy(key.kind) || is_topic_config(&key) || key.kind == REGISTRY_VHOST) policy_changed(t);
+    if (is_policy(key.kind) || is_topic_config(&key) || key.kind == REGISTRY_VHOST || migration_is_kept_list(&key))
+        policy_changed(t);
 }
 
 void registry_seed(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)

@@ -24,7 +24,6 @@ PROPERTIES = {"content_type": "text/plain", "headers": {"list": [1, "two"], "tab
               "user_id": "guest", "correlation_id": "c", "type": "t", "app_id": "a", "timestamp": 1234, "expiration": "600000"}
 EXPIRES_MS = 15000
 MOVING_SUBSCRIBERS = 48
-HANDOVER_SHARE = 100    # of an auto-delete queue's backlog, which Warren gets while RabbitMQ has consumers
 BUSY_BIND_WAIT_S = 60   # for which a binding waits while RabbitMQ binds other proxies
 NOTICE_S = 60   # RabbitMQ's statistics take up to ten seconds to show a basic.get.
 
@@ -421,30 +420,69 @@ def an_auto_delete_queue_moves_by_a_rolling_deployment(both):
         kit.wait_for("RabbitMQ's queue is gone", lambda: not both.rabbit.api.find(path_of("queues", "/", queue)), NOTICE_S)
         hears(new, both.rabbit, queue)
         subscribe(old, queue, [queue])
-        await_listing(both, f"the return of {queue}")
+        await_kept(both, queue)
         new.call(1, "basic.cancel", consumer_tag=queue)
-        kit.wait_for("Warren's queue is gone", lambda: not both.warren.api.find(path_of("queues", "/", queue)), NOTICE_S)
         hears(old, both.warren, queue)
         old.call(1, "basic.cancel", consumer_tag=queue)
-        kit.wait_for("the link keeps no queue", lambda: not both.rabbit.api.find(path_of("queues", "/", queue)), NOTICE_S)
+        await_deleted(both, queue)
+
+
+def stall(connection, queue):
+    """Declares an auto-delete queue, and starts a consumer that takes one message."""
+    kit.declare(connection, queue, auto_delete=True)
+    connection.call(1, "basic.qos", prefetch_count=1)
+    connection.call(1, "basic.consume", queue=queue, consumer_tag=queue)
+
+
+def await_kept(both, queue):
+    kit.wait_for("Warren keeps its copy", lambda: state_of(both, queue).get("kept"), NOTICE_S)
+
+
+def works_off(connection, bodies):
+    missing = set(bodies)
+    while missing:
+        event = connection.poll(NOTICE_S * kit.busyness())
+        assert event and event.name == "basic.deliver", (event, len(missing))
+        missing.discard(event.body)
+        connection.ack(1, event.fields["delivery_tag"])
+
+
+def await_deleted(both, queue):
+    kit.wait_for("neither broker has the queue",
+                 lambda: not any(side.api.find(path_of("queues", "/", queue)) for side in (both.rabbit, both.warren)), NOTICE_S)
 
 
 def a_backlog_outlives_a_consumer_in_warren(both):
-    """Warren deletes its auto-delete queue with that consumer, so it gets only a share while RabbitMQ has another one."""
-    queue, bodies = "canary", kit.numbered(3 * HANDOVER_SHARE)
-    with both.rabbit.connected() as old, both.warren.connected() as new:
-        for connection in (old, new):
-            kit.declare(connection, queue, auto_delete=True)
-            connection.call(1, "basic.qos", prefetch_count=1)
-            connection.call(1, "basic.consume", queue=queue, consumer_tag=queue)
-        await_listing(both, queue)
-        with both.rabbit.connected() as publishing:
-            announce(publishing, "", queue, bodies)
-        kit.wait_for("Warren has its share", lambda: ready(both.warren, queue) >= HANDOVER_SHARE - 1, NOTICE_S)
-        await_listing(both, f"the share of {queue}")
-        assert ready(both.warren, queue) <= HANDOVER_SHARE
-        new.call(1, "basic.cancel", consumer_tag=queue)
-        kit.wait_for("the rest is back", lambda: ready(both.rabbit, queue) >= len(bodies) - HANDOVER_SHARE - 2, NOTICE_S)
+    """RabbitMQ's consumer gets what the last one in Warren leaves of an auto-delete queue, wherever that was published."""
+    bodies = kit.numbered(300)
+    for queue, publisher in (("canary", both.rabbit), ("returning", both.warren)):
+        with both.rabbit.connected() as staying:
+            with both.warren.connected() as leaving, publisher.connected() as publishing:
+                stall(staying, queue)
+                stall(leaving, queue)
+                await_kept(both, queue)
+                announce(publishing, "", queue, bodies)
+                kit.wait_for("Warren has a backlog", functools.partial(ready, both.warren, queue), NOTICE_S)
+                assert publisher is both.warren or ready(both.warren, queue) < len(bodies) // 2
+            works_off(staying, bodies)
+    for queue in ("canary", "returning"):
+        await_deleted(both, queue)
+
+
+def a_publisher_declares_an_auto_delete_queue(both):
+    """Its consumer on the other broker gets the messages. RabbitMQ's copy stays, and one that the link keeps ends with the migration."""
+    bodies = kit.numbered(10)
+    with both.rabbit.connected() as on_rabbitmq, both.warren.connected() as in_warren:
+        for consuming, publisher in ((in_warren, both.rabbit), (on_rabbitmq, both.warren)):
+            queue = f"declared on {publisher.name}"
+            stall(consuming, queue)
+            with publisher.connected() as publishing:
+                kit.declare(publishing, queue, auto_delete=True)
+                announce(publishing, "", queue, bodies)
+            works_off(consuming, bodies)
+        both.warren.api.delete(path_of("vhosts", OWN))
+        kit.wait_for("Warren's copy is gone", lambda: not both.warren.api.find(path_of("queues", "/", queue)), NOTICE_S)
+        assert ready(both.rabbit, f"declared on {both.rabbit.name}") == 0
 
 
 def new_queues_of_rabbitmq_get_messages_by_name(both):
@@ -793,6 +831,7 @@ def test_rolling_moves_with_4_2():
         new_queues_of_rabbitmq_get_messages_by_name(both)
         an_auto_delete_queue_moves_by_a_rolling_deployment(both)
         a_backlog_outlives_a_consumer_in_warren(both)
+        a_publisher_declares_an_auto_delete_queue(both)
 
 
 @pytest.mark.extended

@@ -48,7 +48,7 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
     uncopied = {key for key in temporary[0] | (on_warren.keys() - on_rabbitmq.keys())
                 if key[0] in vhosts and not key[1].startswith(GENERATED_NAMES) and not key[1].startswith(MQTT_QUEUES)}
     shared = {key for key in temporary[0] & temporary[1] if key not in exclusive and
-              all(queue.get("consumers") and not queue.get("exclusive") for queue in (on_rabbitmq[key], on_warren[key]))}
+              not on_rabbitmq[key].get("exclusive") and not on_warren[key].get("exclusive")}
     return [
         *cannot_republish(rabbit),
         *about(NOTE, f"messages that are published to these streams in {target.title} do not reach {source.title}, so their consumers "
@@ -58,8 +58,8 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
                with_readers(key for key, queue in on_rabbitmq.items() if not queue.get("exclusive") and
                             (key in exclusive or (queue.get("arguments") or {}).get("x-single-active-consumer")))),
         *about(NOTE, "RabbitMQ's clients cannot send to these queues by name while only Warren has them, apart from replies, so move "
-                     "such senders first, or together with the client that creates the queue. A sender that declares a temporary queue "
-                     "must move with its consumers", with_readers(uncopied)),
+                     "such senders first, or together with the client that creates the queue, or let them declare it if it is not "
+                     "exclusive", with_readers(uncopied)),
         *about(NOTE, "these clients publish in vhosts whose default exchange is used; if they send by name to a temporary or new queue, "
                      "move them first, or together with the client that creates it", _senders_by_name(rabbit) if is_forward else ()),
         *about(NOTE, "replies from Warren to a new queue on RabbitMQ take some seconds, so give Celery's control and inspect commands, "
@@ -71,8 +71,8 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
                map(named, _late_exchanges(rabbit, [*on_rabbitmq.values(), *on_warren.values()]))),
         *about(NOTE, "both brokers have these temporary queues, which are not bridged, so their publishers and consumers must move "
                      "together", with_readers((temporary[0] & temporary[1]) - shared)),
-        *about(NOTE, "Warren deletes its copy of these auto-delete queues, with its messages, when the last consumer there stops, even if "
-                     "RabbitMQ has others; let it run empty before you move that consumer back", with_readers(shared)),
+        *about(NOTE, "both brokers have these auto-delete queues; let a consumer run on one for some seconds before you stop the last "
+                     "one on the other, or the link may not have noticed it, and that copy's messages are deleted", with_readers(shared)),
         *about(NOTE, "a broker does not have the other one's MQTT sessions, so these clients must subscribe again when they move",
                with_readers(key for key in on_rabbitmq.keys() - temporary[0] if key[1].startswith(MQTT_QUEUES)))]
 

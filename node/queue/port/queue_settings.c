@@ -1,6 +1,7 @@
 /* What the machine of a queue is told of its arguments and policies. */
 #include "node/queue/port/port.h"
 #include "router/members.h"
+#include "router/migration.h"
 #include "router/policy.h"
 
 _Static_assert(QUEUE_TIME_MS_MAX <= COMMAND_TIME_MS_MAX, "what an argument or a policy may say, a command can carry");
@@ -8,7 +9,7 @@ _Static_assert(QUEUE_TIME_MS_MAX <= COMMAND_TIME_MS_MAX, "what an argument or a 
 static bool settings_of(const struct topology *t, const struct queue_record *record, struct queue_settings *settings)
 {
     if (!policy_queue_arguments(t, record, settings)) return false;
-    settings->auto_delete = record->auto_delete;
+    settings->auto_delete = record->auto_delete && !migration_keeps_queue(t, record);
     settings->deliveries_paused = record->paused & PAUSE_DELIVERIES;
     settings->publishes_paused = record->paused & PAUSE_PUBLISHES;
     if (settings->trace.key.size) {

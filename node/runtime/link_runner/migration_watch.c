@@ -72,8 +72,11 @@ static void list_objects(struct walk *w, const struct topology *t)
     const struct exchange *e;
     struct binding b;
     struct migration *m;
-    for (uint64_t cursor = 0; (q = topology_next_queue(t, &cursor)); w->walked++)
-        if ((m = link_of(w, q->vhost))) migration_list_queue(m, q->name, q->id, presence_of(q), q->exclusive);
+    for (uint64_t cursor = 0; (q = topology_next_queue(t, &cursor)); w->walked++) {
+        if (!(m = link_of(w, q->vhost))) continue;
+        migration_list_queue(m, q->name, q->id, presence_of(q), q->exclusive);
+        if (q->auto_delete) migration_list_kept_queue(m, q->name, migration_keeps_queue(t, q));
+    }
     for (uint64_t cursor = 0; (e = topology_next_exchange(t, &cursor)); w->walked++)
         if ((m = link_of(w, e->vhost))) migration_list_exchange(m, e);
     for (uint64_t cursor = 0; topology_next_binding(t, &cursor, &b); w->walked++) {

@@ -12,7 +12,7 @@
 #include "router/members.h"
 #include "router/migration.h"
 
-enum { STATUS_MS = 500, STATUS_BYTES_PER_MS = 300, HOMES_MS = 2000 };
+enum { STATUS_MS = 500, STATUS_BYTES_PER_MS = 300, HOMES_MS = 2000, KEPT_MS = 500 };
 /* An application makes its bindings one after another, and waits for the link each time. */
 enum { QUICK_TURN_MS = 2, QUICK_TURNS_MS = 1000 /* after the last new binding */ };
 
@@ -245,6 +245,21 @@ static bool save_homes(struct migration_worker *w)
     return has_changed;
 }
 
+/* Returns true if it has asked the cluster. Each change makes the leaders compare the settings of all queues. */
+static bool save_kept_queues(struct migration_worker *w)
+{
+    struct buf list = {0};
+    char name[TOPOLOGY_NAME_MAX];
+    if (now_of(w->runner) < w->kept_ms || w->stop_ms || item_of(w)->hold) return false;
+    bool has_changed = migration_kept_queues(w->migration, &list);
+    if (has_changed) {
+        migrations_save(w->runner, migration_kept_name(slice_str(item_of(w)->upstream), name), buf_slice(&list));
+        w->kept_ms = now_of(w->runner) + KEPT_MS;
+    }
+    buf_close(&list);
+    return has_changed;
+}
+
 /* Releases the clients that wait for their bindings. Each saving raises the index, so only a binding is a reason for one. */
 static void save_progress(struct migration_worker *w)
 {
@@ -301,6 +316,8 @@ void migrations_turn(struct runner *r, uint64_t nodes)
     migration_listing_turn(all, now_of(r));
     migration_watch_turn(r, nodes);
     turn_workers(r);
+    LIST_FOR(&all->workers, link)
+        if (save_kept_queues(LIST_ITEM(link, struct migration_worker, link))) break;
     LIST_FOR(&all->workers, link)
         if (save_homes(LIST_ITEM(link, struct migration_worker, link))) break;
 }

@@ -27,6 +27,7 @@ struct migration_worker {
     struct buf status;        /* as JSON */
     uint64_t status_ms;       /* when that is renewed */
     uint64_t homes, homes_ms; /* a hash of the saved homes, and when they are compared again */
+    uint64_t kept_ms;         /* when the kept queues may be saved again */
     uint64_t listing_ms;      /* when RabbitMQ is to be listed again */
     uint64_t binding_index;   /* migration_binding_index() at Warren's last listing */
     uint64_t check_request;   /* the same for migration_check_request() */

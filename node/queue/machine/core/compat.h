@@ -94,6 +94,8 @@ enum machine_change {
     SINCE_PAGED_KEYS = MACHINE_VERSION_1_1,
     /* A damaged pending message of any kind can be set aside. */
     SINCE_ALL_SET_ASIDE = MACHINE_VERSION_1_1,
+    /* New settings can suspend and restore the auto-delete flag of a queue. */
+    SINCE_KEPT_QUEUES = MACHINE_VERSION_1_1,
     /* A pending will names its owner. */
     SINCE_WILL_OWNERS = MACHINE_VERSION_1_1,
     /* After a fork, stream offsets jump ahead, and MQTT generations get a new tag. */

@@ -225,7 +225,9 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
         q->parts.pending = forwarding_count(m, c.queue, UINT32_MAX);
         q->parts.ledger.accepted = q->parts.pending + queue_remnant_messages(m, q->id);
     }
+    bool was_auto_delete = q->settings.auto_delete;
     if (!outdated) change_settings(m, q, &c);
+    if (q->settings.auto_delete != was_auto_delete) consumers_note_auto_delete(m, q, effects);
     CHECK(!tombstone_exists(m, q->id));
     queue_used(m, q);
     q->uses += port && !port->link.id;
@@ -269,9 +271,9 @@ static void claim(struct queue_machine *m, const struct command *command)
 {
     uint64_t id;
     struct queue *q = command_queue_decode(command->payload, &id) ? queue_find(m, id) : NULL;
-    if (!q || !q->settings.auto_delete || q->unused_told) return;
-    q->claimed = q->consumer_count > 0;
-    q->had_consumers &= q->claimed;
+    if (!q || (!q->settings.auto_delete && !machine_has(m, SINCE_KEPT_QUEUES)) || q->unused_told) return;
+    q->claimed = q->settings.auto_delete && q->consumer_count > 0;
+    q->had_consumers &= q->consumer_count > 0;
     queue_used(m, q);
 }
 

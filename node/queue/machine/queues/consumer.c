@@ -129,6 +129,13 @@ static void now_unused(struct queue_machine *m, struct queue *q, uint64_t port, 
     e->unused.last_port = port;
 }
 
+void consumers_note_auto_delete(struct queue_machine *m, struct queue *q, struct effects *effects)
+{
+    if (!machine_has(m, SINCE_KEPT_QUEUES) || q->unused_told) return;
+    q->claimed = false;
+    if (!q->consumer_count && q->had_consumers) now_unused(m, q, 0, effects);
+}
+
 void consumer_tell_cancelled(struct consumer *c, uint64_t timeout_ms, struct effects *effects)
 {
     consumer_keep_cancelled(c->port, (struct cancelled){c->id, timeout_ms});

@@ -318,6 +318,8 @@ uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine
 void attach(struct queue_machine *m, struct machine_port *port, const struct command *command, struct effects *effects);
 void detach(struct queue_machine *m, struct machine_port *port, const struct command *command, struct effects *effects);
 void consumer_remove(struct queue_machine *m, struct consumer *c, struct effects *effects);
+/* A migration link clears a queue's auto-delete flag to keep it. Once it is set again, a postponed deletion takes place. */
+void consumers_note_auto_delete(struct queue_machine *m, struct queue *q, struct effects *effects);
 void consumer_free(struct consumer *c); /* out of its lists, nothing else */
 void consumer_tell_cancelled(struct consumer *c, uint64_t timeout_ms, struct effects *effects);
 void consumer_keep_cancelled(struct machine_port *port, struct cancelled what);

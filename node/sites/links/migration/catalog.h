@@ -72,7 +72,16 @@ struct handover {
     uint64_t since_ms; /* when both brokers first had the queue */
     bool needs_proxy;  /* The applications have left RabbitMQ's queue, so the proxy gets its bindings too. */
     uint64_t bound_ms; /* since when the proxy has them; or 0 */
+    uint64_t held_ms;  /* when the link was last a consumer of RabbitMQ's queue */
     uint64_t limit;    /* While RabbitMQ's queue has other consumers, its flow moves only so many messages in all. */
+};
+
+/* The state of keeping.c. */
+struct keeping {
+    uint64_t read_ms;   /* when RabbitMQ's copy last had a consumer; 0: Warren's is not to be kept */
+    uint64_t unread_ms; /* since when it is known to have none; or 0 */
+    bool is_in_force;   /* by Warren's last listing */
+    bool is_refused;    /* The link keeps too many queues. */
 };
 
 /* A queue on one broker. */
@@ -122,6 +131,7 @@ struct known_queue {
     struct queue_side at[MIGRATION_SIDES];
     struct direction direction;
     struct handover handover;
+    struct keeping keeping;
     bool may_have_backlog;      /* on Warren, from before the migration; its first count tells */
     struct own_object exchange; /* leads only to the queue on RabbitMQ */
     struct list bindings;

@@ -46,14 +46,19 @@ struct direction_choice direction_choose(struct direction *d, uint64_t now_ms)
     return (struct direction_choice){PACE_ALWAYS, migration_other(reading)};
 }
 
+uint64_t direction_next_batch(struct direction *d, uint64_t now_ms)
+{
+    uint64_t took_ms = now_ms - d->batch_ms;
+    uint64_t size = took_ms <= DIRECTION_BATCH_MS ? 2 * d->batch : d->batch * DIRECTION_BATCH_MS / took_ms;
+    d->batch = u64_min(u64_max(size, DIRECTION_BATCH_MIN), DIRECTION_BATCH_MAX);
+    d->batch_ms = now_ms;
+    return d->batch;
+}
+
 uint64_t direction_begin_batch(struct direction *d, enum migration_side from, uint64_t now_ms)
 {
     CHECK(d->at[from].ready > d->at[from].brought);
-    uint64_t took_ms = now_ms - d->batch_ms;
-    uint64_t size = took_ms <= DIRECTION_BATCH_MS ? 2 * d->batch : d->batch * DIRECTION_BATCH_MS / took_ms;
-    size = u64_min(u64_max(size, DIRECTION_BATCH_MIN), DIRECTION_BATCH_MAX);
-    d->batch = u64_min(size, d->at[from].ready - d->at[from].brought);
-    d->batch_ms = now_ms;
+    d->batch = u64_min(direction_next_batch(d, now_ms), d->at[from].ready - d->at[from].brought);
     /* The next count may be from before the batch, and must not make the queue look empty. */
     struct queue_use *to = &d->at[migration_other(from)];
     to->ready = to->brought = d->batch;

@@ -52,6 +52,8 @@ struct direction_choice {
 bool direction_has_reader(const struct direction *d, enum migration_side side, uint64_t now_ms);
 /* Returns what to move at present, and updates the home. */
 struct direction_choice direction_choose(struct direction *d, uint64_t now_ms);
+/* Begins a batch, and returns its size, which depends on how soon the last one was consumed. */
+uint64_t direction_next_batch(struct direction *d, uint64_t now_ms);
 /* Returns the size of the batch that direction_choose() has just asked for. */
 uint64_t direction_begin_batch(struct direction *d, enum migration_side from, uint64_t now_ms);
 

@@ -4,20 +4,16 @@
  * consumer, and moves what it gets to Warren's queue. Once it is the only one, it binds the proxy, takes what the queue
  * had until then, and leaves. Staying would make the queue depend on the link's connection, which a proxy does not.
  *
- * The link joins only other consumers, so it deletes no queue that RabbitMQ would have kept. */
+ * The link joins only other consumers, so it deletes no queue that RabbitMQ would have kept. It polls a queue that has
+ * none, as when only a publisher has declared it. keeping.c does the same job for Warren's copy. */
+#include "base/u64.h"
 #include "node/sites/links/migration/migration_internal.h"
 
 enum {
-    FIRST_CONSUMER_MS = 10000, /* until a new queue in Warren must have a consumer */
-    IN_FLIGHT_MS = 2000,       /* until the link has the messages that were routed just before the proxy was bound */
-    SHARE = 100,               /* messages that may wait in Warren's queue while RabbitMQ's has other consumers */
-    RECOUNT_MS = 20,           /* at least, between two counts that look for room for another share */
+    IN_FLIGHT_MS = 2000, /* until the link has the messages that were routed just before the proxy was bound */
+    DELETION_MS = 10000, /* until RabbitMQ has deleted a queue that the link has left */
+    RECOUNT_MS = 20,     /* at least, between two counts that look for room for another batch */
 };
-
-static bool has_consumers(const struct known_queue *q, enum migration_side side)
-{
-    return q->direction.at[side].consumers > 0;
-}
 
 static bool is_attached(const struct known_queue *q)
 {
@@ -29,13 +25,13 @@ static bool is_wanted(const struct known_queue *q)
 {
     const struct migration *m = q->migration;
     if (m->is_stopping || m->definition.drain_to == MIGRATION_RABBITMQ) return false;
-    return has_consumers(q, MIGRATION_WARREN) || m->now_ms < q->handover.since_ms + FIRST_CONSUMER_MS;
+    return queue_has_consumers(q, MIGRATION_WARREN) || m->now_ms < q->handover.since_ms + MIGRATION_FIRST_CONSUMER_MS;
 }
 
 static bool may_join(const struct known_queue *q)
 {
     const struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
-    return has_consumers(q, s->side) && !s->has_exclusive_consumer &&
+    return queue_has_consumers(q, s->side) && !s->has_exclusive_consumer &&
            (!s->flow || q->migration->now_ms >= s->flow->retry_ms);
 }
 
@@ -69,7 +65,7 @@ static void leave_if_alone(struct known_queue *q)
     struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
     struct handover *h = &q->handover;
     bool is_empty = !q->direction.at[s->side].ready;
-    h->needs_proxy |= is_empty && !has_consumers(q, s->side);
+    h->needs_proxy |= is_empty && !queue_has_consumers(q, s->side);
     if (!h->needs_proxy || !bind_proxy(q)) {
         h->bound_ms = 0;
         return;
@@ -79,22 +75,53 @@ static void leave_if_alone(struct known_queue *q)
     else if (!s->misses && q->migration->now_ms > h->bound_ms + IN_FLIGHT_MS) count_queue(s, true);
 }
 
-/* Warren deletes its queue with its own last consumer, so a backlog stays on RabbitMQ while it is read there. */
-static void renew_share(struct known_queue *q)
+/* A backlog is shared in batches, or RabbitMQ's consumers would be idle while one in Warren has all of it. */
+static void renew_batch(struct known_queue *q)
 {
     struct queue_side *local = &q->at[MIGRATION_WARREN];
     const struct flow *f = q->at[MIGRATION_RABBITMQ].flow;
+    if (f->relay.accepted < q->handover.limit) return;
     if (local->counted_ms > f->progress_ms && !q->direction.at[local->side].ready)
-        q->handover.limit = f->relay.accepted + SHARE;
+        q->handover.limit = f->relay.accepted + direction_next_batch(&q->direction, q->migration->now_ms);
     else if (f->waiting_count && !local->misses && q->migration->now_ms >= local->asked_ms + RECOUNT_MS)
         count_queue(local, true);
+}
+
+static bool should_poll(const struct known_queue *q)
+{
+    return queue_has_consumers(q, MIGRATION_WARREN) && !queue_has_consumers(q, MIGRATION_RABBITMQ) &&
+           !q->handover.needs_proxy;
+}
+
+static void poll_if_filled(struct known_queue *q)
+{
+    struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
+    const struct flow *f = s->flow;
+    if (f && (f->is_wanted || f->is_consuming || q->migration->now_ms < f->retry_ms)) return;
+    uint64_t after_ms = f ? u64_max(f->failed_ms, f->active_ms) : 0;
+    if (s->misses || !q->direction.at[s->side].ready || !count_is_fresh(s, after_ms)) return;
+    if (!f) s->flow = flow_create(&q->migration->lanes[s->side], q->name, q->name, s);
+    flow_poll(s->flow);
+}
+
+/* The handover begins again if RabbitMQ's queue has got another consumer, or a publisher has declared it again. */
+static void reset_if_used(struct known_queue *q)
+{
+    const struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
+    struct handover *h = &q->handover;
+    if (is_attached(q)) h->held_ms = q->migration->now_ms;
+    bool is_declared = q->direction.at[s->side].ready && s->counted_ms > h->held_ms + DELETION_MS && !s->misses;
+    if (!is_declared && !(queue_has_consumers(q, s->side) && is_attached(q))) return;
+    h->needs_proxy = false;
+    h->bound_ms = 0;
 }
 
 /* A queue that nobody reads is not counted, because that would renew its expiry. */
 static void request_counts(struct known_queue *q)
 {
     const struct queue_side *remote = &q->at[MIGRATION_RABBITMQ];
-    bool is_read = has_consumers(q, MIGRATION_RABBITMQ) || has_consumers(q, MIGRATION_WARREN) || is_attached(q);
+    bool is_read =
+        queue_has_consumers(q, MIGRATION_RABBITMQ) || queue_has_consumers(q, MIGRATION_WARREN) || is_attached(q);
     if (!is_read && !remote->needs_count && remote->counted_ms >= q->handover.since_ms) return;
     for (struct queue_side *s = q->at; s < q->at + MIGRATION_SIDES; s++) {
         if (s->asked_ms < q->handover.since_ms) count_queue(s, true);
@@ -108,12 +135,15 @@ void handover_steer(struct known_queue *q)
     struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
     struct handover *h = &q->handover;
     if (!h->since_ms) h->since_ms = q->migration->now_ms;
-    if (has_consumers(q, s->side) && is_attached(q)) *h = (struct handover){.since_ms = h->since_ms, .limit = h->limit};
+    reset_if_used(q);
+    if (s->flow && s->flow->is_polling && !should_poll(q)) flow_stop(s->flow);
     if (!is_wanted(q)) {
         if (s->flow) flow_stop(s->flow);
     } else if (is_attached(q)) {
-        renew_share(q);
+        renew_batch(q);
         leave_if_alone(q);
+    } else if (should_poll(q)) {
+        poll_if_filled(q);
     } else if (may_join(q) && !(s->flow && s->flow->is_wanted)) {
         join(q);
     }
@@ -135,7 +165,7 @@ bool handover_is_pending(const struct known_queue *q)
 
 bool handover_admits(const struct known_queue *q)
 {
-    if (!queue_is_shared(q) || !has_consumers(q, MIGRATION_RABBITMQ)) return true;
+    if (!queue_is_shared(q) || !queue_has_consumers(q, MIGRATION_RABBITMQ)) return true;
     const struct relay *r = &q->at[MIGRATION_RABBITMQ].flow->relay;
-    return has_consumers(q, MIGRATION_WARREN) && r->accepted + relay_pending(r) < q->handover.limit;
+    return queue_has_consumers(q, MIGRATION_WARREN) && r->accepted + relay_pending(r) < q->handover.limit;
 }

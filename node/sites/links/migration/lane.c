@@ -63,9 +63,18 @@ void flow_start(struct flow *f, uint64_t quota)
 {
     CHECK(quota > 0);
     f->is_wanted = true;
+    f->is_polling = false;
     f->quota = quota;
     f->active_ms = f->lane->now_ms;
     flow_schedule(f);
+}
+
+void flow_poll(struct flow *f)
+{
+    CHECK(!f->is_consuming);
+    flow_set_delivery_limit(f, 0); /* A look over AMQP 1.0 would be a consumer. */
+    flow_start(f, FLOW_UNLIMITED);
+    f->is_polling = true;
 }
 
 void flow_wake(struct flow *f, uint64_t at_ms)
@@ -111,7 +120,7 @@ uint64_t flow_pending(const struct flow *f)
 
 bool flow_is_idle(const struct flow *f)
 {
-    return !f->is_wanted && !f->is_consuming && flow_is_steady(f) && !flow_pending(f);
+    return !f->is_wanted && !f->is_consuming && !f->is_getting && flow_is_steady(f) && !flow_pending(f);
 }
 
 /* --- Messages --- */

@@ -43,6 +43,8 @@ struct flow {
 
     struct source_channel *source_channel; /* NULL: it has neither a consumer nor messages */
     bool is_consuming;
+    bool is_polling;    /* It was last started by flow_poll(). */
+    bool is_getting;    /* Its basic.get is outstanding. */
     bool is_returning;  /* Messages that its last consumer still brings go back to the source. */
     uint16_t prefetch;  /* the most that it may use */
     uint64_t changes;   /* counts the starts and ends of its consumers */
@@ -72,7 +74,7 @@ typedef enum lane_address_result lane_address(struct flow *f, const struct messa
 struct source_channel {
     uint16_t number, prefetch;
     uint64_t requests, replies; /* Only one is outstanding, because RabbitMQ's consume-ok can be overtaken. */
-    uint64_t starting;          /* the ID of the flow whose basic.consume that is, or 0 */
+    uint64_t starting;          /* the ID of the flow whose basic.consume or basic.get that is, or 0 */
     bool has_cancelled;         /* since the last request */
 };
 
@@ -125,6 +127,8 @@ struct flow *flow_create(struct lane *l, struct slice source, struct slice dest,
 void flow_destroy(struct flow *f);
 /* Lets it take about `quota` messages. After a failure, it first waits until `retry_ms`. */
 void flow_start(struct flow *f, uint64_t quota);
+/* Lets it take messages with basic.get until the queue is empty. Unlike a consumer, that deletes no auto-delete queue. */
+void flow_poll(struct flow *f);
 /* Says that the source queue has ready messages. Call it before flow_start(). */
 void flow_expect_backlog(struct flow *f);
 /* Says how often a message can be returned to the source queue without being dropped. At first, there is no limit. */

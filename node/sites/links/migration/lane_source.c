@@ -8,7 +8,7 @@
 #include "node/formats/message/table.h"
 #include "node/sites/links/migration/lane_internal.h"
 
-enum { REQUEST_TOKEN = 1, TAG_SIZE = 64 };
+enum { REQUEST_TOKEN = 1, GET_TOKEN, TAG_SIZE = 64 };
 
 static struct slice consumer_tag(const struct flow *f, char text[static TAG_SIZE])
 {
@@ -33,13 +33,14 @@ static bool is_free(const struct source_channel *channel)
 }
 
 /* A refused basic.consume closes its channel, and the messages of all flows there can then arrive twice. So the flows that
- * risk a refusal share the first channel: those that have failed, and batches, which may meet an exclusive consumer. */
+ * risk a refusal share the first channel: those that have failed or poll, and batches, which may meet an exclusive
+ * consumer. */
 static struct source_channel *choose_channel(struct flow *f)
 {
     struct lane *l = f->lane;
     size_t count = u64_min(LANE_SOURCE_CHANNELS, client_channel_max(l->source.client));
-    if (flow_pending(f) || !flow_is_steady(f)) return f->source_channel;
-    if (count == 1 || f->backoff_ms || f->quota != FLOW_UNLIMITED) return &l->source_channels[0];
+    if (flow_pending(f) || f->is_getting || !flow_is_steady(f)) return f->source_channel;
+    if (count == 1 || f->backoff_ms || f->is_polling || f->quota != FLOW_UNLIMITED) return &l->source_channels[0];
     for (size_t i = 1; i < count; i++) {
         struct source_channel *channel = &l->source_channels[1 + l->next_source_channel++ % (count - 1)];
         if (is_free(channel)) return channel;
@@ -79,6 +80,20 @@ static void consume(struct flow *f, struct source_channel *channel)
     reading_note_consumer(f, prefetch);
 }
 
+static void get(struct flow *f, struct source_channel *channel)
+{
+    struct amqp_method m = amqp_method_of(AMQP_BASIC_GET);
+    m.basic_get.queue = f->source;
+    link_connection_use_channel(&f->lane->source, channel->number);
+    client_send(f->lane->source.client, channel->number, &m, GET_TOKEN);
+    channel->starting = f->id;
+    channel->requests++;
+    if (f->source_channel != channel) f->steady_at = 0;
+    f->source_channel = channel;
+    f->is_getting = true;
+    f->is_returning = false;
+}
+
 /* It asks for no reply, because it must also work while the lane does not read from the source. */
 static void cancel(struct flow *f)
 {
@@ -107,7 +122,9 @@ void lane_steer_consumer(struct flow *f)
     if (f->is_consuming && (!f->is_wanted || f->reading.must_cancel)) cancel(f);
     if (!flow_may_consume(f) || !reading_prefetch(f)) return;
     struct source_channel *channel = choose_channel(f);
-    if (channel && is_free(channel)) consume(f, channel);
+    if (!channel || !is_free(channel)) return;
+    if (!f->is_polling) consume(f, channel);
+    else if (flow_pending(f) < f->prefetch) get(f, channel);
 }
 
 void lane_confirm_cancels(struct lane *l)
@@ -130,7 +147,7 @@ static void forget_channel(struct lane *l, struct source_channel *channel, struc
     for (size_t at = 0; (f = map_u64_next(&l->flows, &at, NULL));) {
         if (f->source_channel != channel) continue;
         f->source_channel = NULL;
-        f->is_consuming = false;
+        f->is_consuming = f->is_getting = false;
         f->changes++;
         f->failed_ms = l->now_ms;
         flow_forget_messages(f);
@@ -146,9 +163,9 @@ void lane_forget_source(struct lane *l)
     for (size_t i = 0; i < LANE_SOURCE_CHANNELS; i++) forget_channel(l, &l->source_channels[i], slice_str(""));
 }
 
-static void on_delivery(struct lane *l, const struct source_channel *channel, const struct client_event *e)
+/* `f` is NULL if the message's flow is gone. */
+static void on_delivery(struct lane *l, struct flow *f, const struct client_event *e)
 {
-    struct flow *f = find_flow(l, e->method->basic_deliver.consumer_tag, channel);
     if (e->blocks && e->blocks->is_unreadable) link_connection_fail(&l->source, BLOCK_UNREADABLE_REASON);
     if (l->source.has_failed) return;
     if (!f || f->is_returning) client_nack(l->source.client, e->channel, e->method->basic_deliver.delivery_tag, true);
@@ -174,13 +191,38 @@ static void on_reply(struct lane *l, struct source_channel *channel)
     channel->starting = 0;
 }
 
+/* The flow then goes behind the others that wait for the channel. */
+static void on_got(struct lane *l, struct source_channel *channel, const struct client_event *e)
+{
+    struct flow *f = map_u64_get(&l->flows, channel->starting);
+    const struct amqp_basic_get_ok *ok = &e->method->basic_get_ok;
+    CHECK(f && f->is_getting);
+    f->is_getting = false;
+    on_reply(l, channel);
+    list_remove(&f->in_work);
+    flow_schedule(f);
+    if (amqp_method_number(e->method) == AMQP_BASIC_GET_EMPTY) {
+        if (f->is_polling) flow_stop(f);
+        return;
+    }
+    struct amqp_method deliver = amqp_method_of(AMQP_BASIC_DELIVER);
+    struct client_event delivery = *e;
+    deliver.basic_deliver = (struct amqp_basic_deliver){.delivery_tag = ok->delivery_tag,
+                                                        .redelivered = ok->redelivered,
+                                                        .exchange = ok->exchange,
+                                                        .routing_key = ok->routing_key};
+    delivery.method = &deliver;
+    on_delivery(l, f, &delivery);
+}
+
 void lane_source_event(void *lane, const struct client_event *e)
 {
     struct lane *l = lane;
     if (!e->channel || e->channel > LANE_SOURCE_CHANNELS) return;
     struct source_channel *channel = &l->source_channels[e->channel - 1];
     l->now_ms = u64_max(l->now_ms, client_now_ms(l->source.client));
-    if (e->kind == CLIENT_EVENT_DELIVERED) on_delivery(l, channel, e);
+    if (e->kind == CLIENT_EVENT_DELIVERED) on_delivery(l, find_flow(l, e->method->basic_deliver.consumer_tag, channel), e);
+    else if (e->kind == CLIENT_EVENT_ANSWERED && e->token == GET_TOKEN) on_got(l, channel, e);
     else if (e->kind == CLIENT_EVENT_CANCELLED) on_cancelled(l, channel, e->method->basic_cancel.consumer_tag);
     else if (e->kind == CLIENT_EVENT_CHANNEL_CLOSED) forget_channel(l, channel, e->text);
     else if (e->kind == CLIENT_EVENT_ANSWERED && e->token == REQUEST_TOKEN) on_reply(l, channel);

@@ -155,6 +155,7 @@ static void read_queue(struct catalog *c, const json_t *item, uint64_t now_ms)
     catalog_set_limits(c, s, &limits);
     uint64_t expires_ms = limit_of(item, "x-expires", INT64_MAX);
     catalog_set_expiry(s, expires_ms < INT64_MAX ? expires_ms : 0, now_ms);
+    if (s->flow && s->flow->is_polling) s->gets = gets; /* They are the link's own. */
     /* A reply can lack the statistics for a moment, and their return is no sign of a client. */
     if (gets || !s->has_gets) catalog_count_gets(s, gets, now_ms);
 }

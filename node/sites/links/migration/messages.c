@@ -45,7 +45,7 @@ enum lane_address_result migration_address(struct flow *f, const struct message_
     struct address_request request = {*delivered, f->source, f->dest, to->side,
                                       .is_temporary = to->was_temporary || is_redirected};
     if (from->queue == &m->outbox) return migration_outbox_address(f, delivered, arrived_ms, address);
-    if (f == from->flow && !handover_admits(from->queue)) return LANE_ADDRESS_LATER;
+    if (f == from->queue->at[MIGRATION_RABBITMQ].flow && !handover_admits(from->queue)) return LANE_ADDRESS_LATER;
     if (amqp_properties_brief(delivered->properties, &brief)) return LANE_UNADDRESSABLE;
     if (awaits_listing(to, delivered->exchange)) return LANE_ADDRESS_LATER;
     struct slice reply_to = delivered->envelope.size ? amqp10_form_reply_queue(brief.reply_to) : brief.reply_to;

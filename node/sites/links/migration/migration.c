@@ -194,6 +194,7 @@ void migration_list_queue(struct migration *m, struct slice name, uint64_t id, e
     struct queue_side *s = catalog_add_queue(&m->catalog, MIGRATION_WARREN, name, presence);
     if (s) s->is_auto_delete = presence == PRESENCE_TEMPORARY && !is_exclusive && !is_mqtt;
     if (!s || s->queue->id == id) return;
+    s->queue->keeping.is_in_force = false;
     bool is_first = !s->queue->id;
     s->queue->id = id;
     if (is_first) homes_restore(m, s->queue);

@@ -40,6 +40,8 @@ bool migration_has_stopped(const struct migration *m);
 void migration_begin_listing(struct migration *m, uint64_t index, uint64_t binding_index, uint64_t now_ms);
 void migration_list_queue(struct migration *m, struct slice name, uint64_t id, enum presence presence,
                           bool is_exclusive);
+/* Follows the call above for an auto-delete queue, with the result of migration_keeps_queue(). */
+void migration_list_kept_queue(struct migration *m, struct slice name, bool is_kept);
 void migration_list_exchange(struct migration *m, const struct exchange *x);
 struct catalog *migration_catalog(struct migration *m);
 void migration_end_listing(struct migration *m);
@@ -76,6 +78,9 @@ void migration_report_listing(struct migration *m, const struct slice replies[st
 
 /* Appends the homes of the queues (direction.h) as canonical JSON. Returns false while they are not known yet. */
 bool migration_homes(const struct migration *m, struct buf *out);
+/* Appends the list of the auto-delete queues that Warren is to keep (router/migration.h). Returns true if it differs from
+ * Warren's last listing, and so has to be saved. */
+bool migration_kept_queues(struct migration *m, struct buf *out);
 /* Returns up to where clients need not wait for their bindings. */
 struct migration_progress migration_progress(const struct migration *m);
 /* Returns why the link is not running, or NULL if it is. The text is valid until the next turn. */

@@ -12,6 +12,7 @@ enum {
     MIGRATION_EARLY_REVIEWS_PER_MS = 1000, /* the same while clients or messages may be waiting */
     MIGRATION_COUNT_MS = 1000,      /* between two counts of a queue with traffic, ... */
     MIGRATION_COUNTS_PER_S = 200,   /* ... unless a broker would get more requests than these */
+    MIGRATION_FIRST_CONSUMER_MS = 10000, /* until a client that has declared an auto-delete queue consumes from it */
     MIGRATION_KEEP_MS = 30000,      /* An idle flow or an absent queue is forgotten after this time. */
 };
 
@@ -81,6 +82,12 @@ static inline bool migration_has_listing(const struct migration *m)
     return m->catalog.listings[MIGRATION_RABBITMQ].number && !m->listing_error[0];
 }
 
+/* Returns true if the queue had consumers other than the link at that broker's last count. */
+static inline bool queue_has_consumers(const struct known_queue *q, enum migration_side side)
+{
+    return q->direction.at[side].consumers > 0;
+}
+
 /* Brings the next review forward, because messages or clients may be waiting for it. */
 static inline void migration_review_soon(struct migration *m)
 {
@@ -117,8 +124,15 @@ bool handover_is_safe(const struct known_queue *q);
 /* Returns true if the link has yet to see to that. */
 bool handover_is_pending(const struct known_queue *q);
 /* Returns false if the next message of the flow from RabbitMQ's copy must wait, because that copy has other consumers and
- * Warren's has none, or has got its share. */
+ * Warren's has none, or has got its batch. */
 bool handover_admits(const struct known_queue *q);
+
+/* --- keeping.c --- */
+
+/* Decides whether Warren's queue is to outlive its last consumer. */
+void keeping_steer(struct known_queue *q);
+/* Runs the flow from Warren's copy of a queue for which queue_is_shared() holds. */
+void keeping_steer_flow(struct known_queue *q);
 
 /* --- exchanges.c --- */
 

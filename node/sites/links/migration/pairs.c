@@ -123,9 +123,10 @@ static void request_counts(struct known_queue *q, struct direction_choice choice
 
 void pair_steer(struct known_queue *q)
 {
+    keeping_steer(q);
     if (queue_is_shared(q)) {
-        if (is_running(&q->at[MIGRATION_WARREN])) flow_stop(q->at[MIGRATION_WARREN].flow);
         handover_steer(q);
+        keeping_steer_flow(q);
         return;
     }
     q->handover = (struct handover){0};

@@ -30,7 +30,8 @@ struct newcomer {
     enum step step;
     uint64_t step_ms, send_ms;
     struct application subscriber, publisher;
-    struct application predecessor; /* on the publisher's broker */
+    struct application predecessor; /* on the other broker than the subscriber */
+    uint64_t held_tag;              /* of the delivery that the predecessor has not acknowledged; or 0 */
     bool has_predecessor, has_restarted;
     bool is_disturbed;              /* An application has lost its connection, so nothing is owed. */
     const struct sending *early;    /* or NULL */
@@ -46,6 +47,17 @@ static struct slice exchange_of(const struct newcomer *x)
 static bool is_kind(const struct newcomer *x, enum newcomer_kind kind)
 {
     return x->course->plan.newcomer_kind == kind;
+}
+
+/* Both consumers then take one message and stall, until the successor has left. */
+static bool leaves_backlog(const struct newcomer *x)
+{
+    return x->course->plan.succession != SUCCESSION_TAKES_OVER;
+}
+
+static bool has_successor_left(const struct newcomer *x)
+{
+    return leaves_backlog(x) && x->step >= STEP_COLLECT;
 }
 
 static void restart_link(struct newcomer *x)
@@ -95,7 +107,8 @@ static struct sending *publish(struct newcomer *x, bool is_owed)
 static void send_next(struct newcomer *x)
 {
     if (!x->send_ms) declare_exchange(x, &x->publisher);
-    for (unsigned i = !x->send_ms && x->course->plan.has_burst ? BURST : 1; i; i--) publish(x, true);
+    for (unsigned i = !x->send_ms && x->course->plan.has_burst && !leaves_backlog(x) ? BURST : 1; i; i--)
+        publish(x, true);
     x->send_ms = x->course->run.now_ms + SEND_GAP_MS;
 }
 
@@ -128,11 +141,15 @@ static void declare_queue(struct newcomer *x, struct application *a)
 static void subscribe(struct newcomer *x, struct application *a, struct slice queue)
 {
     struct amqp_method consume = amqp_method_of(AMQP_BASIC_CONSUME), bind = amqp_method_of(AMQP_QUEUE_BIND);
-    consume.basic_consume = (struct amqp_basic_consume){.queue = queue, .no_ack = true};
+    consume.basic_consume = (struct amqp_basic_consume){.queue = queue, .no_ack = !leaves_backlog(x)};
     bind.queue_bind = (struct amqp_queue_bind){.queue = queue, .exchange = exchange_of(x), .routing_key = slice_str(KEY)};
     if (a == &x->predecessor) consume.basic_consume.consumer_tag = slice_str(PREDECESSOR_TAG);
     declare_exchange(x, a);
-    application_send(a, &consume, TOKEN_CONSUME);
+    struct amqp_method qos = amqp_method_of(AMQP_BASIC_QOS);
+    qos.basic_qos.prefetch_count = 1;
+    if (leaves_backlog(x)) application_send(a, &qos, 0);
+    if (a == &x->predecessor || x->course->plan.succession != SUCCESSION_ONLY_DECLARES)
+        application_send(a, &consume, TOKEN_CONSUME);
     if (!is_kind(x, NEWCOMER_NAMED)) application_send(a, &bind, TOKEN_BIND);
 }
 
@@ -155,7 +172,7 @@ static void on_subscriber_event(void *self, const struct client_event *e)
 {
     struct newcomer *x = self;
     x->is_disturbed |= e->kind == CLIENT_EVENT_OPENED && x->step > STEP_CONNECT;
-    if (e->kind == CLIENT_EVENT_DELIVERED) on_delivery(x, e->body);
+    if (e->kind == CLIENT_EVENT_DELIVERED && !leaves_backlog(x)) on_delivery(x, e->body);
     if (e->kind != CLIENT_EVENT_ANSWERED) return;
     if (e->token == TOKEN_DECLARE) subscribe(x, &x->subscriber, e->method->queue_declare_ok.queue);
     if (e->token != (is_kind(x, NEWCOMER_NAMED) ? TOKEN_CONSUME : TOKEN_BIND)) return;
@@ -171,6 +188,7 @@ static void on_predecessor_event(void *self, const struct client_event *e)
     x->is_disturbed |= e->kind == CLIENT_EVENT_OPENED && x->step > STEP_CONNECT;
     if (e->kind == CLIENT_EVENT_OPENED) declare_queue(x, &x->predecessor);
     if (e->kind == CLIENT_EVENT_DELIVERED) on_delivery(x, e->body);
+    if (e->kind == CLIENT_EVENT_DELIVERED) x->held_tag = e->method->basic_deliver.delivery_tag;
     if (e->kind != CLIENT_EVENT_ANSWERED) return;
     if (e->token == TOKEN_DECLARE) subscribe(x, &x->predecessor, slice_str(KEY));
     x->has_predecessor |= e->token == TOKEN_BIND;
@@ -178,7 +196,11 @@ static void on_predecessor_event(void *self, const struct client_event *e)
 
 static void tick_predecessor(struct newcomer *x)
 {
-    if (x->predecessor.is_open && x->has_predecessor && x->step == STEP_SEND) {
+    if (x->predecessor.is_open && x->held_tag && has_successor_left(x)) {
+        client_ack(x->predecessor.client, APPLICATION_CHANNEL, x->held_tag, false);
+        x->held_tag = 0;
+    }
+    if (x->predecessor.is_open && x->has_predecessor && x->step == STEP_SEND && !leaves_backlog(x)) {
         struct amqp_method m = amqp_method_of(AMQP_BASIC_CANCEL);
         m.basic_cancel.consumer_tag = slice_str(PREDECESSOR_TAG);
         application_send(&x->predecessor, &m, 0);
@@ -194,8 +216,9 @@ struct newcomer *newcomer_create(struct course *c)
     struct newcomer *x = mem_zalloc(sizeof *x);
     x->course = c;
     application_init(&x->subscriber, &c->run.sites[c->plan.newcomer_site], on_subscriber_event, x);
-    application_init(&x->publisher, &c->run.sites[!c->plan.newcomer_site], on_publisher_event, x);
-    application_init(&x->predecessor, x->publisher.site, on_predecessor_event, x);
+    application_init(&x->predecessor, &c->run.sites[!c->plan.newcomer_site], on_predecessor_event, x);
+    bool has_moved = c->plan.succession == SUCCESSION_RETURNS || c->plan.succession == SUCCESSION_ONLY_DECLARES;
+    application_init(&x->publisher, has_moved ? x->subscriber.site : x->predecessor.site, on_publisher_event, x);
     return x;
 }
 
@@ -226,17 +249,23 @@ static void tick_publisher(struct newcomer *x, uint64_t now_ms)
     }
 }
 
-void newcomer_tick(struct newcomer *x, const struct site *site)
+static void tick_subscriber(struct newcomer *x, uint64_t now_ms)
 {
-    struct application *a = site == x->subscriber.site ? &x->subscriber : &x->publisher;
-    if (x->step == STEP_DONE) return;
-    if (a->is_open && a == &x->publisher) tick_publisher(x, site->run->now_ms);
-    if (a->is_open && a == &x->subscriber && x->step == STEP_QUIET && site->run->now_ms >= x->step_ms + QUIET_MS) {
-        declare_queue(x, a);
+    if (x->subscriber.is_open && x->step == STEP_QUIET && now_ms >= x->step_ms + QUIET_MS) {
+        declare_queue(x, &x->subscriber);
         advance(x);
     }
-    if (a == &x->publisher && is_kind(x, NEWCOMER_SUCCESSOR)) tick_predecessor(x);
-    application_tick(a);
+    if (has_successor_left(x)) application_disconnect(&x->subscriber);
+    else application_tick(&x->subscriber);
+}
+
+void newcomer_tick(struct newcomer *x, const struct site *site)
+{
+    if (x->step == STEP_DONE) return;
+    if (site == x->subscriber.site) tick_subscriber(x, site->run->now_ms);
+    if (site == x->publisher.site && x->publisher.is_open) tick_publisher(x, site->run->now_ms);
+    if (site == x->predecessor.site && is_kind(x, NEWCOMER_SUCCESSOR)) tick_predecessor(x);
+    if (site == x->publisher.site) application_tick(&x->publisher);
 }
 
 static const struct sending *first_missing(const struct newcomer *x)

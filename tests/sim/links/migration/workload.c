@@ -163,6 +163,8 @@ void workload_draw(struct workload_plan *w, struct scenario *s, uint64_t seed)
     w->restarts_for_newcomer = chance(d, 30);
     if (chance(d, 35)) w->newcomer_kind = w->newcomer_site == SITE_RABBITMQ ? NEWCOMER_NAMED : NEWCOMER_SUCCESSOR;
     if (w->newcomer_kind != NEWCOMER_BOUND) w->has_new_exchange = false;
+    if (w->newcomer_kind == NEWCOMER_SUCCESSOR && chance(d, 60))
+        w->succession = ONE_OF(d, SUCCESSION_TRIAL, SUCCESSION_RETURNS, SUCCESSION_ONLY_DECLARES);
 }
 
 static void print_service(const struct service_plan *p, unsigned number, FILE *out)
@@ -194,8 +196,10 @@ void workload_print(const struct workload_plan *w, FILE *out)
                 w->has_fanout ? " behind a fanout" : "", w->dead_letters_refused ? " dead-lettering" : "",
                 w->pauses_by_removal ? "removal" : "silence");
     static const char *const kinds[] = {"new subscriber", "receiver by name", "successor"};
+    static const char *const successions[] = {"", " on trial", " that returns", " that only declares"};
     if (w->has_api)
-        fprintf(out, "  %s at %c%s%s%s\n", kinds[w->newcomer_kind], site_letter(w->newcomer_site),
+        fprintf(out, "  %s%s at %c%s%s%s\n", kinds[w->newcomer_kind], successions[w->succession],
+                site_letter(w->newcomer_site),
                 w->has_new_exchange ? ", with a new exchange" : "", w->has_burst ? ", with a burst" : "",
                 w->restarts_for_newcomer ? ", with a restart of the link" : "");
     for (unsigned i = 0; i < w->service_count; i++) print_service(&w->services[i], i, out);

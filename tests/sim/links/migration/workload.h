@@ -57,7 +57,15 @@ enum one_sided_use {
 enum newcomer_kind {
     NEWCOMER_BOUND,
     NEWCOMER_NAMED,     /* It is on RabbitMQ and has no binding. The publisher sends to its queue by name. */
-    NEWCOMER_SUCCESSOR, /* It is in Warren, and the consumer of its auto-delete queue on RabbitMQ then leaves. */
+    NEWCOMER_SUCCESSOR, /* It is in Warren, and its auto-delete queue already has a consumer on RabbitMQ. */
+};
+
+/* What becomes of a successor. Unless it takes over, it leaves a backlog, which its predecessor must get. */
+enum succession {
+    SUCCESSION_TAKES_OVER,    /* The predecessor leaves. */
+    SUCCESSION_TRIAL,         /* The successor leaves, and the publisher is on RabbitMQ. */
+    SUCCESSION_RETURNS,       /* The same with the publisher in Warren. */
+    SUCCESSION_ONLY_DECLARES, /* It declares and binds the queue, but never consumes. The publisher is in Warren. */
 };
 
 struct workload_plan {
@@ -80,6 +88,7 @@ struct workload_plan {
     bool pauses_by_removal; /* of the link, for that queue; otherwise the WAN is silent */
     unsigned newcomer_site; /* of the subscriber that binds after the healing, if the link has the management API */
     enum newcomer_kind newcomer_kind;
+    enum succession succession;
     bool has_new_exchange;  /* The other broker lacks its exchange until the publisher declares it. */
     bool has_burst;         /* of messages right after its binding */
     bool restarts_for_newcomer; /* The link is removed for a moment after its binding. */

@@ -1,4 +1,5 @@
 /* Consumers: exclusive, single active, by priority; and what happens to queues that nobody uses any more. */
+#include "node/queue/machine/core/compat.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 static struct queue_settings single_active(void)
@@ -150,6 +151,39 @@ static void an_auto_delete_queue_is_unused_after_its_last_consumer(void **state)
     restart(b);
     close_port(b, 2);
     hears(b, "unused q1");
+}
+
+/* An auto-delete queue that has lost its last consumer while a migration link keeps it. Returns its usual settings. */
+static struct queue_settings kept_queue(struct bench *b)
+{
+    struct queue_settings s = plain_settings();
+    s.auto_delete = true;
+    machine_upgrade(b->queues, MACHINE_VERSION_1_1);
+    configure(b, 1, s);
+    attach(b, 1, 1, 1, 0);
+    ask_queue(b, 2, COMMAND_CLAIM, 1);
+    configure(b, 1, plain_settings());
+    lose_port(b, 1);
+    restart(b);
+    pass(b, 1000000);
+    hears(b, "");
+    return s;
+}
+
+static void a_kept_queue_is_unused_once_it_is_released(void **state)
+{
+    struct bench *b = *state;
+    configure(b, 1, kept_queue(b));
+    assert_false(queue_machine_keeps_queue(b->queues, 1));
+}
+
+static void a_released_queue_waits_for_a_client_that_has_declared_it(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = kept_queue(b);
+    ask_queue(b, 2, COMMAND_CLAIM, 1);
+    configure(b, 1, s);
+    assert_true(queue_machine_keeps_queue(b->queues, 1));
 }
 
 static void a_new_leader_says_again_which_queues_are_unused(void **state)
@@ -406,6 +440,8 @@ int main(void)
         BENCH_TEST(the_next_takes_over_when_the_active_ones_port_closes),
         BENCH_TEST(consumers_are_listed_with_the_active_one),
         BENCH_TEST(an_auto_delete_queue_is_unused_after_its_last_consumer),
+        BENCH_TEST(a_kept_queue_is_unused_once_it_is_released),
+        BENCH_TEST(a_released_queue_waits_for_a_client_that_has_declared_it),
         BENCH_TEST(a_new_leader_says_again_which_queues_are_unused),
         BENCH_TEST(a_declared_queue_outlives_the_consumer_of_a_lost_client),
         BENCH_TEST(a_declared_queue_outlives_the_consumer_of_a_lost_node),
