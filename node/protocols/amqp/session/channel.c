@@ -76,8 +76,9 @@ void channel_free(struct channel *ch)
     session_place_channel(s, ch->number, NULL);
     s->channel_count--;
     ch->stats.channels_closed++;
-    session_stats_add(&s->gone, &ch->stats);
-    counts_keep(&s->gone_counts, &ch->counts);
+    if (!s->closed) s->closed = mem_zalloc(sizeof *s->closed);
+    session_stats_add(&s->closed->stats, &ch->stats);
+    counts_keep(&s->closed->counts, &ch->counts);
     counts_close(&ch->counts);
     buf_close(&ch->last_queue);
     mem_free(ch);

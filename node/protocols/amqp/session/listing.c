@@ -12,7 +12,7 @@ void amqp_session_info(const struct session *session, struct session_info *info)
     info->channel_max = s->channel_max;
     info->heartbeat_s = s->heartbeat_s;
     info->frame_max = s->frame_max;
-    info->stats = s->gone;
+    info->stats = s->closed ? s->closed->stats : (struct session_stats){0};
     const struct channel *ch;
     for (uint64_t at = 0; (ch = session_walk_channels(s, &at));) session_stats_add(&info->stats, &ch->stats);
     conn_describe(&s->conn, info);
@@ -65,7 +65,7 @@ bool amqp_session_next_exchange(const struct session *session, uint64_t *cursor,
     for (;;) {
         uint64_t which = *cursor >> 32; /* 0: the closed ones; else a number plus 1 */
         size_t at = (uint32_t)*cursor;
-        const struct counts *counts = &s->gone_counts;
+        const struct counts *counts = s->closed ? &s->closed->counts : NULL;
         if (which) {
             uint64_t number = which - 1;
             const struct channel *ch = session_walk_channels(s, &number);
@@ -74,7 +74,7 @@ bool amqp_session_next_exchange(const struct session *session, uint64_t *cursor,
             which = number;
             counts = &ch->counts;
         }
-        bool found = counts_next_exchange(counts, &at, info);
+        bool found = counts && counts_next_exchange(counts, &at, info);
         *cursor = found ? which << 32 | at : (which + 1) << 32;
         if (found) return true;
     }

@@ -37,7 +37,8 @@ static void destroy(struct conn *conn)
 {
     struct amqp_session *s = amqp_of(&conn->session);
     session_forget_channels(s);
-    counts_close(&s->gone_counts);
+    if (s->closed) counts_close(&s->closed->counts);
+    mem_free(s->closed);
     buf_close(&s->claimed_user);
     buf_close(&s->mechanism);
     buf_close(&s->client_properties);

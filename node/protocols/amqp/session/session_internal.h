@@ -30,6 +30,12 @@ enum {
 /* What the client is to send next. */
 enum handshake { PHASE_HEADER, PHASE_START, PHASE_TUNE, PHASE_OPEN, PHASE_OPENED };
 
+/* The sums of a connection's closed channels. Most connections have none, so they are allocated on demand. */
+struct closed_channels {
+    struct session_stats stats;
+    struct counts counts; /* only of exchanges */
+};
+
 struct amqp_session {
     struct conn conn; /* first: how others know it */
     const struct session_settings *settings;
@@ -64,8 +70,7 @@ struct amqp_session {
     bool reads_large;            /* see session_reads_large() */
     struct channel *borrower;    /* its content points into the input of this call */
     struct buf claimed_user, mechanism, client_properties, connection_name;
-    struct session_stats gone; /* of channels that are closed */
-    struct counts gone_counts; /* of channels that are closed: exchanges */
+    struct closed_channels *closed; /* NULL until a channel has closed */
 };
 
 extern const struct conn_protocol amqp_protocol; /* protocol.c */
