@@ -6,6 +6,7 @@ import dataclasses
 import pathlib
 import resource
 import signal
+import statistics
 import subprocess
 import threading
 import time
@@ -111,8 +112,8 @@ def settled_memory(nodes: Sequence[Any], crowds: Sequence[Crowd]) -> list[int]:
 
 
 def each_costs(before: Sequence[int], after: Sequence[int], clients: int) -> float:
-    """Bytes of memory for a connection, on the node that has most."""
-    return max(now - was for was, now in zip(before, after)) * len(before) / clients
+    """Bytes of memory for a connection, on the median node, because one node can grow for other reasons, such as an election."""
+    return statistics.median(now - was for was, now in zip(before, after)) * len(before) / clients
 
 
 @dataclasses.dataclass
