@@ -201,7 +201,7 @@ def test_deleted_exchanges_stay():
 
 
 def test_users_who_could_read_proxies():
-    """It is a risk if a user could read a proxy but not its queue, or could evade its topic permissions"""
+    """It is a risk if a user could read a proxy or the link's exchange but not its queue, or could evade its topic permissions"""
     def is_risk(pattern, topics=None, tags=()):
         api, permission = Listings(sample()), {"vhost": "/", "user": "app"}
         api.replies |= {"users": [{"name": "app", "tags": list(tags)}], "permissions": [{**permission, "read": pattern}],
@@ -211,7 +211,7 @@ def test_users_who_could_read_proxies():
         return bool(found)
 
     assert not any(map(is_risk, (".*", "", "^$", "^orders$", "orders", r"^(amq\.gen.*|orders)$")))
-    assert all(map(is_risk, ("^(?!secret)", "queue", "^w", r"^(?!amq\.)", r"\Qa")))
+    assert all(map(is_risk, ("^(?!secret)", "queue", "^w", r"^(?!amq\.)", r"\Qa", r"^app|\.exchange")))
     assert is_risk(".*", "^public") and is_risk(".*", "") and not is_risk(".*", ".*") and not is_risk(".*", "^public", ["administrator"])
     assert not is_risk("orders", "^public") and not is_risk(r"^(?!warren-migration\.)", "^public")
 

@@ -1,4 +1,4 @@
-"""Finds the users of RabbitMQ who could read more through the link's proxy queues than they can without them.
+"""Finds the users of RabbitMQ who could read more through the link's queues and exchanges than they can without them.
 
 RabbitMQ grants access by a queue's name, and checks topic permissions only when a client binds."""
 
@@ -9,7 +9,7 @@ from ..topology.definitions import words_of
 from .migrate_brokers import Item, Key, Rabbit, named
 from .migrate_entries import GENERATED_NAMES
 from .migrate_findings import Finding, risk
-from .migrate_link import PROXY_PREFIX
+from .migrate_link import EXCHANGE_PREFIX, PROXY_PREFIX
 
 ALL_TOPICS = (".*", "^.*", ".*$", "^.*$")
 FUTURE_NAMES = ("amq.gen-name", *(f"{prefix}name" for prefix in GENERATED_NAMES[1:]))    # of subscribers that can come at any time
@@ -29,13 +29,15 @@ def access_risks(rabbit: Rabbit, vhosts: set[str], *queues: dict[Key, Item]) -> 
             matches = re.compile(pattern or "^$").search
         except re.error:    # Python lacks some of PCRE's syntax.
             return True
-        return any(matches(PROXY_PREFIX + name) and (not matches(name) or (has_topic_limits and is_private))
+        return any((matches(PROXY_PREFIX + name) and (not matches(name) or (has_topic_limits and is_private))) or
+                   (matches(EXCHANGE_PREFIX + name) and not matches(name) and not is_private)
                    for name, is_private in private[vhost].items())
 
     administrators = {user["name"] for user in rabbit.api.get("/api/users") if "administrator" in words_of(user["tags"])}
     limited = {(one["vhost"], one["user"]) for one in rabbit.listing("/api/topic-permissions") if one["read"] not in ALL_TOPICS}
-    return risk("access", f"these users of RabbitMQ could consume the link's queues {PROXY_PREFIX}NAME, and so get messages that their "
-                          "read or topic permissions deny them; exclude those names from their read permissions",
+    return risk("access", f"these users of RabbitMQ could consume the link's queues {PROXY_PREFIX}NAME or bind to its exchanges "
+                          f"{EXCHANGE_PREFIX}NAME, and so get messages that their read or topic permissions deny them; exclude those "
+                          "names from their read permissions",
                 (named((one["vhost"], one["user"])) for one in rabbit.listing("/api/permissions")
                  if one["vhost"] in vhosts and one["user"] not in administrators and
                  gains_access(one["vhost"], one["read"], (one["vhost"], one["user"]) in limited)))

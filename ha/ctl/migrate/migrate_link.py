@@ -13,6 +13,7 @@ from .migrate_state import Store, name_for
 
 LINK, SHOVEL = "migration-link", "shovel"   # components of parameters
 PROXY_PREFIX = f"{LINK_PREFIX}queue."
+EXCHANGE_PREFIX = f"{LINK_PREFIX}exchange."     # on RabbitMQ; the name of its only queue follows
 PREFETCH = 1000     # It is fixed, because a shovel replaces its consumer to change the prefetch, and could lose its turn.
 BIND_S = 3.0        # within which a link binds a proxy for a new binding, if it needs one
 SUBSCRIBERS_S = 60.0    # for new links to bind the proxies of all temporary queues
