@@ -734,6 +734,24 @@ def clients_work_without_rabbitmq(warren):
     assert not warren.api.get(outbox).get("policy")
 
 
+def the_outbox_takes_no_message_for_a_duplicate(warren):
+    """A producer can send one number to several queues."""
+    before = ready(warren, f"{OWN}.outbox")
+    for queue in ("first", "second"):
+        with warren.connected() as connection:
+            announce(connection, "", queue, [b"event"], headers={"x-producer-id": "importer", "x-producer-sequence": 1})
+    assert ready(warren, f"{OWN}.outbox") == before + 2
+
+
+def the_outbox_takes_a_burst(warren):
+    """Warren takes messages faster than RabbitMQ does, and a publisher without confirms would not hear of a rejection."""
+    before, batch, batches = ready(warren, f"{OWN}.outbox"), [b""] * 10000, 11
+    for _ in range(batches):
+        with warren.connected() as connection:
+            announce(connection, "", "on RabbitMQ", batch)
+    assert ready(warren, f"{OWN}.outbox") == before + batches * len(batch)
+
+
 def only_administrators_read_the_links_queues(warren):
     warren.api.put("/api/users/device", {"password": "secret", "tags": "policymaker"})
     warren.api.put(path_of("permissions", "/", "device"), EVERYTHING)
@@ -839,6 +857,8 @@ def test_expiring_queue_outlives_an_outage():
     """A link that cannot reach RabbitMQ keeps Warren's copy of an expiring queue, which may be in use there, and stops no client"""
     with link_without_rabbitmq() as both:
         clients_work_without_rabbitmq(both.warren)
+        the_outbox_takes_no_message_for_a_duplicate(both.warren)
+        the_outbox_takes_a_burst(both.warren)
         only_administrators_read_the_links_queues(both.warren)
         for vhost, expires_ms in (("/", EXPIRES_MS), (OWN, EXPIRES_MS + 2000)):
             both.warren.api.put(path_of("permissions", vhost, "guest"), EVERYTHING)

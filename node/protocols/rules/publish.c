@@ -218,7 +218,8 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
 
 /* During a migration, RabbitMQ may have the queue that Warren lacks. Only RabbitMQ could tell, so a mandatory message is
  * still returned. The link's own messages never go back. */
-static void route_to_rabbitmq(struct publisher *publisher, const struct publish_request *request)
+static void route_to_rabbitmq(struct publisher *publisher, const struct publish_request *request,
+                              struct amqp_marks *marks)
 {
     const struct principal *p = publisher->principal;
     if (request->mandatory || request->reports_unroutable) return;
@@ -227,6 +228,7 @@ static void route_to_rabbitmq(struct publisher *publisher, const struct publish_
     if (!outbox) return;
     route_add_queue(&publisher->cache->route, outbox);
     publisher->cache->topology_version = 0;
+    if (marks) marks->producer.size = 0; /* The outbox would take a message for a second queue as a duplicate. */
 }
 
 /* RabbitMQ's plugin delivers such a message at once, which would silently ignore the header. */
@@ -259,7 +261,7 @@ static enum rule_result check_fits(struct publisher *publisher, uint64_t body_si
 }
 
 static enum rule_result prepare_routed(struct publisher *publisher, const struct publish_request *request,
-                                       const struct amqp_marks *marks, uint64_t now_ms, struct publish_plan *plan,
+                                       struct amqp_marks *marks, uint64_t now_ms, struct publish_plan *plan,
                                        struct refusal *refusal)
 {
     const struct amqp_properties_brief *brief = request->brief;
@@ -269,7 +271,7 @@ static enum rule_result prepare_routed(struct publisher *publisher, const struct
     enum rule_result result = check_permissions(publisher, request, now_ms, refusal);
     if (result == RULE_DONE) result = find_route(publisher, request, marks, refusal);
     if (result == RULE_DONE && !request->exchange.size && route_goes_nowhere(&publisher->cache->route))
-        route_to_rabbitmq(publisher, request);
+        route_to_rabbitmq(publisher, request, marks);
     if (result == RULE_DONE && (brief->flags & PUBLISH_INSPECTED_PROPERTIES))
         result = publish_check_properties(publisher->principal, request, &ttl_ms, refusal);
     if (result == RULE_DONE) result = check_delay(&publisher->cache->route, marks, refusal);
@@ -318,7 +320,7 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
     if (p->kind == PRINCIPAL_NODE && slice_is(request->exchange, MIGRATION_HISTORY_EXCHANGE))
         return prepare_replay(publisher, request, plan);
     struct slice headers = request->brief->headers;
-    const struct amqp_marks *marks = headers.size && amqp_marks_find(headers, &plan->marks) ? &plan->marks : NULL;
+    struct amqp_marks *marks = headers.size && amqp_marks_find(headers, &plan->marks) ? &plan->marks : NULL;
     enum rule_result result = RULE_DONE;
     plan->half.verb = AMQP_HALF_NONE;
     if (marks && marks->half) result = publish_half_check(p, request, &plan->half, refusal);

@@ -6,8 +6,9 @@
 #include "node/formats/message/table.h"
 #include "node/sites/links/migration/migration_internal.h"
 
-/* These bounds matter only while RabbitMQ takes no messages. Further publishes then get a nack. */
-enum { OUTBOX_LENGTH_MAX = 100000, OUTBOX_BYTES_MAX = 256 << 20, OUTBOX_RETRY_MS = 5000 };
+/* Warren takes a burst faster than RabbitMQ does, and a publisher without confirms never hears of a rejection. So these
+ * bounds are wide. They only keep messages for no queue from filling the disk while RabbitMQ is down. */
+enum { OUTBOX_LENGTH_MAX = 10000000, OUTBOX_GIB_MAX = 4, OUTBOX_RETRY_MS = 5000 };
 
 void migration_outbox_init(struct migration *m)
 {
@@ -36,7 +37,7 @@ static void declare(struct queue_side *s)
     amqp_table_put_string(&arguments, "x-queue-type", slice_str("classic"));
     amqp_table_put_string(&arguments, "x-overflow", slice_str("reject-publish"));
     amqp_table_put_integer(&arguments, "x-max-length", OUTBOX_LENGTH_MAX);
-    amqp_table_put_integer(&arguments, "x-max-length-bytes", OUTBOX_BYTES_MAX);
+    amqp_table_put_integer(&arguments, "x-max-length-bytes", (int64_t)OUTBOX_GIB_MAX << 30);
     method.queue_declare =
         (struct amqp_queue_declare){.queue = s->queue->name, .durable = true, .arguments = buf_slice(&arguments)};
     s->proxy.is_busy = control_request(&s->queue->migration->controls[s->side], &method, true, on_declared, s);
