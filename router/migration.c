@@ -78,6 +78,28 @@ const struct queue_record *migration_outbox(const struct topology *t, struct sli
     return is_ending ? NULL : topology_queue(t, vhost, slice_str(MIGRATION_OUTBOX));
 }
 
+bool migration_may_share(const struct queue_record *queue)
+{
+    return queue->auto_delete && !queue->exclusive && !split_begins(queue->name, "amq.") &&
+           !split_begins(queue->name, TOPOLOGY_MQTT_QUEUE_PREFIX) && !split_begins(queue->name, TOPOLOGY_MQTT_SHARE_PREFIX);
+}
+
+void migration_note_consumer(struct topology *t, uint64_t index, const struct topology_command *c)
+{
+    if (!slice_is(c->vhost, MIGRATION_VHOST) || !slice_is(c->name, MIGRATION_STATE_COMPONENT) ||
+        !slice_is(c->source, MIGRATION_CONSUMER_NAME))
+        return;
+    int64_t id = split_number(c->arguments, INT64_MAX);
+    struct queue_entry *q = id > 0 ? map_u64_get(&t->queues_by_id, (uint64_t)id) : NULL;
+    if (q) q->consumer_index = q->vhost->binding_index = index;
+}
+
+uint64_t migration_consumer_index(const struct topology *t, uint64_t queue)
+{
+    const struct queue_entry *q = map_u64_get(&t->queues_by_id, queue);
+    return q ? q->consumer_index : 0;
+}
+
 struct slice migration_kept_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX])
 {
     snprintf(name, TOPOLOGY_NAME_MAX, MIGRATION_KEPT_PREFIX "%016llx", (unsigned long long)hash_slice(vhost));
@@ -90,15 +112,27 @@ bool migration_is_kept_list(const struct registry_item *item)
            slice_is(item->name, MIGRATION_STATE_COMPONENT) && split_begins(item->detail, MIGRATION_KEPT_PREFIX);
 }
 
-bool migration_keeps_queue(const struct topology *t, const struct queue_record *queue)
+const struct registry_item *migration_kept_list(const struct topology *t, struct slice vhost)
 {
-    char name[TOPOLOGY_NAME_MAX], id[24];
+    char name[TOPOLOGY_NAME_MAX];
     struct slice own = slice_str(MIGRATION_VHOST);
-    if (!queue->auto_delete || topology_level(t) < LEVEL_OF_VERSION_1_1 || !topology_has_vhost(t, own)) return false;
-    const struct registry_item *list = registry_find(t, REGISTRY_PARAMETER, own, slice_str(MIGRATION_STATE_COMPONENT),
-                                                     migration_kept_name(queue->vhost, name));
-    snprintf(id, sizeof id, " %llu ", (unsigned long long)queue->id);
-    return list && memmem(list->value.data, list->value.size, id, strlen(id));
+    if (topology_level(t) < LEVEL_OF_VERSION_1_1 || !topology_has_vhost(t, own)) return NULL;
+    return registry_find(t, REGISTRY_PARAMETER, own, slice_str(MIGRATION_STATE_COMPONENT), migration_kept_name(vhost, name));
+}
+
+static bool has_entry(const struct registry_item *list, const char *sign, uint64_t id)
+{
+    char entry[24];
+    snprintf(entry, sizeof entry, " %s%llu ", sign, (unsigned long long)id);
+    return memmem(list->value.data, list->value.size, entry, strlen(entry)) != NULL;
+}
+
+enum migration_keeping migration_keeping_of(const struct topology *t, const struct queue_record *queue)
+{
+    const struct registry_item *list = migration_may_share(queue) ? migration_kept_list(t, queue->vhost) : NULL;
+    if (!list) return KEEPING_NONE;
+    if (has_entry(list, "", queue->id)) return KEEPING_KEPT;
+    return has_entry(list, "-", queue->id) ? KEEPING_RELEASED : KEEPING_LINGERS;
 }
 
 struct slice migration_check_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX])

@@ -35,8 +35,8 @@ static inline bool migration_ignores_policies(struct slice queue)
     return slice_is(queue, MIGRATION_HISTORY) || slice_is(queue, MIGRATION_OUTBOX);
 }
 
-/* Returns the index of the last command that has created a binding in the vhost. It is not replicated, so it is 0 if this
- * copy of the topology has applied no such command since it was restored. */
+/* Returns the index of the last command that has created a binding in the vhost, or announced a consumer. It is not
+ * replicated, so it is 0 if this copy of the topology has applied no such command since it was restored. */
 uint64_t migration_binding_index(const struct topology *t, struct slice vhost);
 
 /* The topology indexes up to which a link has served Warren's bindings. */
@@ -55,15 +55,31 @@ struct slice migration_bridged_name(struct slice vhost, char name[static TOPOLOG
 /* Appends the value of that parameter. `link` is the name of the link's own parameter. */
 void migration_put_bridged(struct buf *value, const char *link, struct migration_progress progress);
 
+/* Returns true if RabbitMQ can have a copy of the auto-delete queue, with which it shares its consumers. */
+bool migration_may_share(const struct queue_record *queue);
+
+/* A node announces a new consumer of such a queue by setting this state parameter to the queue's ID. The link then treats
+ * the consumer like a binding, which is bridged once RabbitMQ's copy cannot be deleted. */
+#define MIGRATION_CONSUMER_NAME "consumer"
+/* Notes such an announcement. topology_apply() calls it for each TOPOLOGY_SET that has succeeded. */
+void migration_note_consumer(struct topology *t, uint64_t index, const struct topology_command *c);
+/* Returns the index of the last one for the queue, or 0. Like migration_binding_index(), it is not replicated. */
+uint64_t migration_consumer_index(const struct topology *t, uint64_t queue);
+
 /* A link can keep auto-delete queues beyond their last consumer. It saves their IDs in a state parameter, as a JSON string
- * with a space before and after each. That ends with the migration's vhost at the latest. */
+ * with a space before and after each. While that list exists, the vhost's other such queues linger if they have messages,
+ * until the list has their negated ID. All that ends with the migration's vhost at the latest. */
 #define MIGRATION_KEPT_PREFIX "kept "
 /* Returns the name of that parameter. The result borrows `name`. */
 struct slice migration_kept_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX]);
 /* Returns true if `item` is such a parameter. Like a policy, it changes the settings of queues. */
 bool migration_is_kept_list(const struct registry_item *item);
-/* Returns true if the queue is in its vhost's list. */
-bool migration_keeps_queue(const struct topology *t, const struct queue_record *queue);
+/* Returns the vhost's list, or NULL. */
+const struct registry_item *migration_kept_list(const struct topology *t, struct slice vhost);
+
+enum migration_keeping { KEEPING_NONE, KEEPING_LINGERS, KEEPING_RELEASED, KEEPING_KEPT };
+/* Returns what its vhost's list means for the queue. */
+enum migration_keeping migration_keeping_of(const struct topology *t, const struct queue_record *queue);
 
 /* Returns the name of the state parameter in which nodes ask the link to list RabbitMQ at once. Its value is the index
  * that `checked` is to reach. The result borrows `name`. */

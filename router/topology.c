@@ -1,5 +1,6 @@
 /* The topology's life, lookups and walks. */
 #include "router/kafka_config.h"
+#include "router/migration.h"
 #include "router/site.h"
 #include "router/topology_internal.h"
 
@@ -179,6 +180,7 @@ void topology_apply(struct topology *t, uint64_t index, const struct topology_co
     if (!result->reply_code && t->policy_version != policies) t->policy_index = index;
     if (!result->reply_code && result->created && c->type == TOPOLOGY_BIND)
         vhost_find(t, c->vhost)->binding_index = index;
+    if (!result->reply_code && c->type == TOPOLOGY_SET) migration_note_consumer(t, index, c);
     if (!result->reply_code) t->index = index;
 }
 

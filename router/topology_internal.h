@@ -74,6 +74,7 @@ struct queue_entry {
     struct queue_record base;
     struct vhost *vhost;
     uint64_t era;           /* lives.c: the last one that it was declared in */
+    uint64_t consumer_index; /* Not state: migration_consumer_index(). */
     struct slice creator;   /* owned; see creator.h */
     struct list to;         /* binding_record.destination_link */
     struct list owned_link; /* topology.owned, for exclusive ones */

@@ -231,15 +231,14 @@ def test_senders_by_name_are_named():
                              "1 x a client of user 'sender' from sender in vhost '/'"]
 
 
-def test_shared_auto_delete_queues_are_named():
+def test_unbridged_temporary_queues_are_named():
     """check and status tell the auto-delete queues that the link bridges, whichever broker reads them, from exclusive ones"""
     api = Listings(sample())
     consumers = {"exclusive": (1, 1), "rolling": (2, 1), "unread in Warren": (1, 0), "unread on RabbitMQ": (0, 1)}
     queues = [{("/", name): {"vhost": "/", "auto_delete": True, "exclusive": name == "exclusive", "consumers": counts[side]}
                for name, counts in consumers.items()} for side in range(2)]
-    *_, unbridged, shared = must_move_together(Rabbit(api, None, [], None), Broker("Warren", api, None), *queues)
+    *_, unbridged = must_move_together(Rabbit(api, None, [], None), Broker("Warren", api, None), *queues)
     assert "not bridged" in unbridged.text and unbridged.names == ["'exclusive' in vhost '/'"]
-    assert "some seconds" in shared.text and shared.names == [f"'{name}' in vhost '/'" for name in list(consumers)[1:]]
 
 
 def test_exchanges_of_late_messages_are_named():

@@ -469,6 +469,44 @@ def a_backlog_outlives_a_consumer_in_warren(both):
         await_deleted(both, queue)
 
 
+def a_successor_inherits_a_backlog(both):
+    """The old consumer of a new auto-delete queue stops as soon as the other broker has answered the new one's basic.consume."""
+    def subscribe(connection, queue, exchange, prefetch):
+        """Returns whether the reply came before Warren could have stopped waiting for the link."""
+        kit.declare(connection, queue, auto_delete=True)
+        if exchange:
+            connection.call(1, "queue.bind", queue=queue, exchange=exchange, routing_key=queue)
+        connection.call(1, "basic.qos", prefetch_count=prefetch)
+        began = time.monotonic()
+        connection.call(1, "basic.consume", queue=queue)
+        return time.monotonic() - began < BIND_WAIT_S
+
+    def moves(source, target, exchange):
+        queue = f"inherited-{next(numbers)}"
+        with target.connected() as new:
+            with source.connected() as old, source.connected() as publishing:
+                subscribe(old, queue, exchange, 1)
+                announce(publishing, exchange, queue, backlog)
+                if not subscribe(new, queue, exchange, 500) and target is both.warren:
+                    return None
+            with source.connected() as publishing:
+                announce(publishing, exchange, queue, later)
+            works_off(new, backlog + later)
+        return queue
+
+    numbers, backlog, later = itertools.count(), kit.numbered(3000), [b"after the move"]
+    for queue in [kit.wait_for("the consumer gets its reply in time", functools.partial(moves, source, target, exchange), 180)
+                  for source, target in directions(both) for exchange in ("amq.direct", "")]:
+        await_deleted(both, queue)
+
+
+def a_backlog_without_a_successor_is_deleted(both):
+    with both.warren.connected() as connection, both.warren.connected() as publishing:
+        stall(connection, "abandoned")
+        announce(publishing, "", "abandoned", kit.numbered(10))
+    await_deleted(both, "abandoned")
+
+
 def a_publisher_declares_an_auto_delete_queue(both):
     """Its consumer on the other broker gets the messages. RabbitMQ's copy stays, and one that the link keeps ends with the migration."""
     bodies = kit.numbered(10)
@@ -842,6 +880,7 @@ def test_too_many_subscribers_are_refused():
 
 
 @pytest.mark.long
+@pytest.mark.limit(600)
 def test_rolling_moves_with_4_2():
     """An auto-delete queue moves without a loss, and new queues get their messages by name, while the link has nothing else to do"""
     with pair("4.2") as both:
@@ -849,6 +888,8 @@ def test_rolling_moves_with_4_2():
         new_queues_of_rabbitmq_get_messages_by_name(both)
         an_auto_delete_queue_moves_by_a_rolling_deployment(both)
         a_backlog_outlives_a_consumer_in_warren(both)
+        a_successor_inherits_a_backlog(both)
+        a_backlog_without_a_successor_is_deleted(both)
         a_publisher_declares_an_auto_delete_queue(both)
 
 

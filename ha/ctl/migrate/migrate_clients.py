@@ -71,8 +71,6 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
                map(named, _late_exchanges(rabbit, [*on_rabbitmq.values(), *on_warren.values()]))),
         *about(NOTE, "both brokers have these temporary queues, which are not bridged, so their publishers and consumers must move "
                      "together", with_readers((temporary[0] & temporary[1]) - shared)),
-        *about(NOTE, "both brokers have these auto-delete queues; let a consumer run on one for some seconds before you stop the last "
-                     "one on the other, or the link may not have noticed it, and that copy's messages are deleted", with_readers(shared)),
         *about(NOTE, "a broker does not have the other one's MQTT sessions, so these clients must subscribe again when they move",
                with_readers(key for key in on_rabbitmq.keys() - temporary[0] if key[1].startswith(MQTT_QUEUES)))]
 

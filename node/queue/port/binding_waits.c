@@ -2,7 +2,10 @@
  * Otherwise the client would miss what is published there next (docs/internals/decisions/0058-migration-link.md).
  *
  * A binding that RabbitMQ has too needs no proxy. But an application may have deleted it there just before it moved, so
- * the first of a connection's bindings has the link check that with a new listing. */
+ * the first of a connection's bindings has the link check that with a new listing.
+ *
+ * A new consumer of an auto-delete queue waits in the same way, until the link holds RabbitMQ's copy. Otherwise RabbitMQ
+ * would delete that copy and its backlog when the consumer's predecessor stops. */
 #include <stdio.h>
 
 #include "base/hash.h"
@@ -68,26 +71,40 @@ static void note_checked(const struct question *q)
     q->channel->connection->checked_until_ms = q->broker->now_ms + BINDING_SERIES_GAP_MS;
 }
 
+static void set_state(struct broker *b, struct slice name, uint64_t number)
+{
+    char value[24];
+    snprintf(value, sizeof value, "%llu", (unsigned long long)number);
+    struct topology_command request = registry_set_command(REGISTRY_PARAMETER, slice_str(MIGRATION_VHOST),
+                                                           slice_str(MIGRATION_STATE_COMPONENT), name, slice_str(value));
+    question_housekeeping(b, &request);
+}
+
 static void check_if_due(struct question *q, const struct topology_command *bind, bool is_new)
 {
     struct broker *b = q->broker;
-    char name[TOPOLOGY_NAME_MAX], value[24];
+    char name[TOPOLOGY_NAME_MAX];
     bool is_routine = !is_new && count_repeat(b, *bind) > CHECKED_REPEATS;
     if (b->now_ms < q->channel->connection->checked_until_ms) {
         note_checked(q);
     } else if (!is_routine) {
         q->check_index = topology_index(b->params.topology) + 1;
-        snprintf(value, sizeof value, "%llu", (unsigned long long)q->check_index);
-        struct topology_command request =
-            registry_set_command(REGISTRY_PARAMETER, slice_str(MIGRATION_VHOST), slice_str(MIGRATION_STATE_COMPONENT),
-                                 migration_check_name(bind->vhost, name), slice_str(value));
-        question_housekeeping(b, &request);
+        set_state(b, migration_check_name(bind->vhost, name), q->check_index);
     }
 }
 
 static bool is_served(const struct question *q, struct migration_progress progress)
 {
     return progress.bridged >= q->topology_index && progress.checked >= q->check_index;
+}
+
+static void wait_for_link(struct question *q)
+{
+    q->port = NULL;
+    q->deadline_ms = q->broker->now_ms + BINDING_WAIT_MAX_MS;
+    list_remove(&q->broker_link);
+    list_remove(&q->port_link);
+    list_append(&q->broker->ports->binding_waits, &q->port_link);
 }
 
 bool binding_wait_begin(struct question *q, bool is_new)
@@ -105,12 +122,41 @@ bool binding_wait_begin(struct question *q, bool is_new)
     q->topology_index = is_behind ? topology_index(t) + 1 : migration_binding_index(t, command.vhost);
     if (is_served(q, progress)) return false;
     q->kind = QUESTION_BINDING;
-    q->port = NULL;
-    q->deadline_ms = b->now_ms + BINDING_WAIT_MAX_MS;
-    list_remove(&q->broker_link);
-    list_remove(&q->port_link);
-    list_append(&b->ports->binding_waits, &q->port_link);
+    wait_for_link(q);
     return true;
+}
+
+/* The question's `command` keeps the consumer's command, followed by the bytes of its tag and its selector. */
+bool binding_wait_begin_consumer(struct broker *b, struct backend_channel *c, uint32_t group,
+                                 const struct command_attach *attach)
+{
+    const struct topology *t = b->params.topology;
+    const struct queue_record *queue = topology_queue_by_id(t, attach->queue);
+    if (!queue || c->connection->hidden || migration_keeping_of(t, queue) == KEEPING_NONE ||
+        migration_saved_progress(t, queue->vhost).bridged == UINT64_MAX)
+        return false;
+    struct question *q = question_new(b, c, QUESTION_CONSUMER);
+    q->queue_id = queue->id;
+    q->group = group;
+    q->asked_index = topology_index(t) + 1;
+    q->topology_index = UINT64_MAX; /* until this shard has applied the announcement */
+    buf_put_slice(&q->command, slice_of((const uint8_t *)attach, sizeof *attach));
+    buf_put_slice(&q->command, attach->tag);
+    buf_put_slice(&q->command, attach->selector);
+    check_if_due(q, &(struct topology_command){.type = TOPOLOGY_BIND, .vhost = queue->vhost, .name = queue->name}, false);
+    set_state(b, slice_str(MIGRATION_CONSUMER_NAME), q->queue_id);
+    wait_for_link(q);
+    return true;
+}
+
+static void attach_consumer(struct question *q)
+{
+    struct command_attach attach;
+    memcpy(&attach, q->command.data, sizeof attach);
+    attach.tag.data = q->command.data + sizeof attach;
+    attach.selector.data = attach.tag.data + attach.tag.size;
+    channel_attach(q->channel, q->group, &attach);
+    question_free(q);
 }
 
 /* A reply can free other questions, so the list is never walked while one is given. */
@@ -119,7 +165,8 @@ static void reply_to_all(struct list *due)
     while (!list_empty(due)) {
         struct question *q = LIST_ITEM(due->next, struct question, port_link);
         if (q->channel && q->check_index) note_checked(q);
-        question_finish(q, &(struct backend_reply){.code = REPLY_OK, .created = q->created});
+        if (q->kind == QUESTION_CONSUMER) attach_consumer(q);
+        else question_finish(q, &(struct backend_reply){.code = REPLY_OK, .created = q->created});
     }
 }
 
@@ -147,10 +194,19 @@ struct vhost_progress {
 
 static struct migration_progress progress_for(const struct question *q, struct vhost_progress *known)
 {
-    struct slice vhost = command_of(q).vhost;
+    const struct queue_record *queue = topology_queue_by_id(q->broker->params.topology, q->queue_id);
+    if (q->kind == QUESTION_CONSUMER && !queue) return (struct migration_progress){UINT64_MAX, UINT64_MAX};
+    struct slice vhost = q->kind == QUESTION_CONSUMER ? queue->vhost : command_of(q).vhost;
     if (!known->vhost.data || !slice_equal(vhost, known->vhost))
         *known = (struct vhost_progress){vhost, migration_saved_progress(q->broker->params.topology, vhost)};
     return known->progress;
+}
+
+static void note_announcement(struct question *q)
+{
+    if (q->kind != QUESTION_CONSUMER || q->topology_index != UINT64_MAX) return;
+    uint64_t index = migration_consumer_index(q->broker->params.topology, q->queue_id);
+    if (index >= q->asked_index) q->topology_index = index;
 }
 
 void binding_waits_look_at_topology(struct broker *b)
@@ -163,6 +219,7 @@ void binding_waits_look_at_topology(struct broker *b)
     list_init(&due);
     LIST_FOR_SAFE(&b->ports->binding_waits, link) {
         struct question *q = LIST_ITEM(link, struct question, port_link);
+        note_announcement(q);
         if (is_served(q, progress_for(q, &known))) move_to(&due, q);
     }
     reply_to_all(&due);
@@ -180,7 +237,7 @@ void binding_waits_tick(struct broker *b)
         uint64_t waited_ms = b->now_ms - q->deadline_ms + BINDING_WAIT_MAX_MS;
         struct migration_progress progress = progress_for(q, &known);
         if (progress.busy < q->topology_index || progress.bridged >= q->topology_index) move_to(&due, q);
-        else if (waited_ms >= MIGRATION_BUSY_WAIT_MS) move_to(&overdue, q);
+        else if (waited_ms >= MIGRATION_BUSY_WAIT_MS) move_to(q->kind == QUESTION_CONSUMER ? &due : &overdue, q);
     }
     refuse_all(&overdue);
     reply_to_all(&due);

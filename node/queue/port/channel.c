@@ -485,16 +485,21 @@ static void backend_link(void *self, struct backend_channel *c, uint64_t id, boo
     }
 }
 
-static void backend_attach(void *self, struct backend_channel *c, uint32_t group, const struct command_attach *attach)
+void channel_attach(struct backend_channel *c, uint32_t group, const struct command_attach *attach)
 {
-    if (attach->priority == INT32_MAX || attach->priority == INT32_MIN)
-        broker_note(broker_of(self), 1, "node limit_applied key=x-priority limit=%d", attach->priority);
     struct port *p = channel_port(c, group);
     p->attended = true;
     delivery_window_open(p);
     command_attach_encode(port_write(p), attach);
     question_ask(c, p, QUESTION_ATTACH);
     events_expect_consumer(c->question, attach);
+}
+
+static void backend_attach(void *self, struct backend_channel *c, uint32_t group, const struct command_attach *attach)
+{
+    if (attach->priority == INT32_MAX || attach->priority == INT32_MIN)
+        broker_note(broker_of(self), 1, "node limit_applied key=x-priority limit=%d", attach->priority);
+    if (!binding_wait_begin_consumer(broker_of(self), c, group, attach)) channel_attach(c, group, attach);
 }
 
 static void backend_detach(void *self, struct backend_channel *c, uint32_t group, uint32_t consumer)

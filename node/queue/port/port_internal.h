@@ -256,6 +256,7 @@ enum question_kind {
     QUESTION_KAFKA_GROUP,  /* node/queue/machine/kafka_group_command.h */
     QUESTION_OWNER,        /* a queue declare, while it waits for another connection's queue to go (owners.c) */
     QUESTION_BINDING,      /* a binding, while it waits for a migration link (binding_waits.c) */
+    QUESTION_CONSUMER,     /* the same for a consumer of an auto-delete queue, before it is attached */
 };
 
 struct question {
@@ -269,6 +270,7 @@ struct question {
     struct list port_link;   /* port.questions, ports.behind, ports.policy_waits or ports.binding_waits */
     uint64_t topology_index; /* REFRESH: answered when this shard's copy has come so far */
     uint64_t check_index;    /* BINDING: what `checked` of struct migration_progress must reach; or 0 */
+    uint64_t asked_index;    /* CONSUMER: Its announcement has this index at least. */
     struct list broker_link; /* ports.questions, by deadline */
     struct list ahead_link;  /* backend_channel.ahead; empty: it is the channel's one question */
     struct buf command;      /* topology command, to ask again */
@@ -322,6 +324,11 @@ void questions_look_at_topology(struct broker *b); /* it has changed */
 
 /* Call it when a change has succeeded. Returns true if it is a binding whose reply is given later. */
 bool binding_wait_begin(struct question *q, bool is_new);
+/* Returns true if the consumer has to wait for a migration link. channel_attach() is then called later. */
+bool binding_wait_begin_consumer(struct broker *b, struct backend_channel *c, uint32_t group,
+                                 const struct command_attach *attach);
+/* Sends the command to the queue's group, and makes it the channel's question. It is in channel.c. */
+void channel_attach(struct backend_channel *c, uint32_t group, const struct command_attach *attach);
 void binding_waits_look_at_topology(struct broker *b);
 void binding_waits_tick(struct broker *b);
 

@@ -282,6 +282,7 @@ static void configure_queue(struct question *q, struct broker *b, const struct e
     struct queue_record record = {.id = q->queue_id,
                                   .vhost = command.vhost,
                                   .name = command.name,
+                                  .exclusive = command.exclusive,
                                   .auto_delete = command.auto_delete,
                                   .arguments = command.arguments};
     const struct queue_record *first = topology_queue_by_id(b->params.topology, q->queue_id);

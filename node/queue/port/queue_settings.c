@@ -9,7 +9,10 @@ _Static_assert(QUEUE_TIME_MS_MAX <= COMMAND_TIME_MS_MAX, "what an argument or a 
 static bool settings_of(const struct topology *t, const struct queue_record *record, struct queue_settings *settings)
 {
     if (!policy_queue_arguments(t, record, settings)) return false;
-    settings->auto_delete = record->auto_delete && !migration_keeps_queue(t, record);
+    enum migration_keeping keeping = migration_keeping_of(t, record);
+    settings->auto_delete = record->auto_delete && keeping != KEEPING_KEPT;
+    if (keeping == KEEPING_LINGERS) settings->rules |= RULE_LINGERS;
+    if (keeping == KEEPING_RELEASED) settings->rules |= RULE_LINGERS | RULE_RELEASED;
     settings->deliveries_paused = record->paused & PAUSE_DELIVERIES;
     settings->publishes_paused = record->paused & PAUSE_PUBLISHES;
     if (settings->trace.key.size) {

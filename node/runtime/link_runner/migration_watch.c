@@ -2,7 +2,8 @@
  *
  * A link can ask any queue for its consumers, but only a replica knows whether clients poll it with basic.get. So if the node
  * of a link has no replica, the queue's leader saves the queue's ID in a parameter while it is being polled. It saves the
- * negated ID while a queue with an expiry is being used in another way.
+ * negated ID while a queue with an expiry is being used in another way, and the ID as a string while an auto-delete queue
+ * lingers.
  *
  * The functions that get a shard run on its thread, while the runner's thread waits. */
 #include <stdio.h>
@@ -30,6 +31,7 @@ enum {
 struct queue_polls {
     uint64_t gets, polled_ms, round;
     uint64_t uses, used_ms;
+    bool is_lingering;
 };
 
 struct watched_vhost {
@@ -75,7 +77,9 @@ static void list_objects(struct walk *w, const struct topology *t)
     for (uint64_t cursor = 0; (q = topology_next_queue(t, &cursor)); w->walked++) {
         if (!(m = link_of(w, q->vhost))) continue;
         migration_list_queue(m, q->name, q->id, presence_of(q), q->exclusive);
-        if (q->auto_delete) migration_list_kept_queue(m, q->name, migration_keeps_queue(t, q));
+        if (!q->auto_delete) continue;
+        migration_list_keeping(m, q->name, migration_keeping_of(t, q));
+        migration_list_consumer(m, q->name, migration_consumer_index(t, q->id));
     }
     for (uint64_t cursor = 0; (e = topology_next_exchange(t, &cursor)); w->walked++)
         if ((m = link_of(w, e->vhost))) migration_list_exchange(m, e);
@@ -117,6 +121,7 @@ static void list_topology(struct shard *s, void *arg)
         if (link_of(w, vhost) != worker->migration) continue;
         worker->binding_index = migration_binding_index(t, vhost);
         migration_begin_listing(worker->migration, topology_index(t), worker->binding_index, w->now_ms);
+        migration_list_kept_list(worker->migration, migration_kept_list(t, vhost) != NULL);
         if (worker->check_request == migration_check_request(t, vhost)) continue;
         worker->check_request = migration_check_request(t, vhost);
         worker->check_index = topology_index(t);
@@ -197,6 +202,11 @@ static struct migration_counts counts_of(struct shard *s, const struct queue_rec
     return counts;
 }
 
+static bool is_lingering(struct shard *s, const struct queue_record *q)
+{
+    return queue_machine_is_lingering(broker_queues(shard_broker(s), q->group), q->id);
+}
+
 static void watch_polls(struct walk *w, struct shard *s, const struct queue_record *q, uint8_t link_node)
 {
     struct runner *r = w->runner;
@@ -212,6 +222,7 @@ static void watch_polls(struct walk *w, struct shard *s, const struct queue_reco
     }
     if (p->gets != counts.gets) p->polled_ms = w->now_ms;
     if (p->uses != counts.uses && counts.expires_ms) p->used_ms = w->now_ms;
+    p->is_lingering = is_lingering(s, q);
     p->gets = counts.gets;
     p->uses = counts.uses;
     p->round = r->migrations.polls_round;
@@ -230,6 +241,8 @@ static void count_step(struct shard *s, void *arg)
         if (v->migration) {
             struct migration_counts counts = counts_of(s, q);
             migration_report_counts(v->migration, q->name, &counts, w->now_ms);
+            if (counts.is_here && q->auto_delete)
+                migration_report_lingering(v->migration, q->name, is_lingering(s, q), w->now_ms);
         } else if (v->node && v->node != w->runner->settings->node) {
             watch_polls(w, s, q, v->node);
         }
@@ -256,10 +269,13 @@ static void read_polls(struct shard *s, void *arg)
         if (node == w->runner->settings->node) buf_put_slice(&w->saved_polls, item ? item->value : slice_str("[]"));
         json_t *ids = item ? json_of(item->value, NULL) : NULL;
         for (size_t i = 0; i < json_array_size(ids); i++) {
-            json_int_t id = json_integer_value(json_array_get(ids, i));
+            const char *lingering = json_string_value(json_array_get(ids, i));
+            json_int_t id =
+                lingering ? split_number(slice_str(lingering), INT64_MAX) : json_integer_value(json_array_get(ids, i));
             const struct queue_record *q = topology_queue_by_id(topology_of(s), id < 0 ? -(uint64_t)id : (uint64_t)id);
             struct migration *m = q ? link_of(w, q->vhost) : NULL;
-            if (m) migration_report_use(m, q->name, id > 0, w->now_ms);
+            if (m && lingering) migration_report_lingering(m, q->name, true, w->now_ms);
+            else if (m) migration_report_use(m, q->name, id > 0, w->now_ms);
         }
         json_decref(ids);
     }
@@ -280,8 +296,8 @@ static void save_polls(const struct walk *w)
     uint64_t id, *ids = mem_alloc((all->polls.count + 1) * sizeof *ids);
     size_t count = 0;
     for (size_t at = 0; (p = map_u64_next(&all->polls, &at, &id));) {
-        if (p->round == all->polls_round && is_shown(w, u64_max(p->polled_ms, p->used_ms)))
-            ids[count++] = is_shown(w, p->polled_ms) ? id : -id;
+        if (p->round == all->polls_round && (p->is_lingering || is_shown(w, u64_max(p->polled_ms, p->used_ms))))
+            ids[count++] = p->is_lingering || is_shown(w, p->polled_ms) ? id : -id;
         if (p->round == all->polls_round) map_u64_set(&kept, id, p);
         else mem_free(p);
     }
@@ -289,7 +305,11 @@ static void save_polls(const struct walk *w)
     all->polls = kept;
     if (count) qsort(ids, count, sizeof *ids, u64_compare);
     buf_put_u8(&text, '[');
-    for (size_t i = 0; i < count; i++) buf_printf(&text, "%s%lld", i ? "," : "", (long long)ids[i]);
+    for (size_t i = 0; i < count; i++) {
+        p = map_u64_get(&all->polls, ids[i]);
+        const char *quote = p && p->is_lingering ? "\"" : "";
+        buf_printf(&text, "%s%s%lld%s", i ? "," : "", quote, (long long)ids[i], quote);
+    }
     buf_put_u8(&text, ']');
     if (!slice_equal(buf_slice(&text), buf_slice(&w->saved_polls)))
         migrations_save(w->runner, polls_name(w->runner->settings->node, name), buf_slice(&text));

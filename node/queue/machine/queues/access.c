@@ -90,6 +90,12 @@ uint64_t queue_machine_uses(const struct queue_machine *m, uint64_t queue)
     return q ? q->uses : 0;
 }
 
+bool queue_machine_is_lingering(const struct queue_machine *m, uint64_t queue)
+{
+    const struct queue *q = map_u64_get(&m->queues, queue);
+    return q && queue_is_lingering(q);
+}
+
 bool queue_machine_keeps_queue(const struct queue_machine *m, uint64_t queue)
 {
     const struct queue *q = map_u64_get(&m->queues, queue);

@@ -225,9 +225,11 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
         q->parts.pending = forwarding_count(m, c.queue, UINT32_MAX);
         q->parts.ledger.accepted = q->parts.pending + queue_remnant_messages(m, q->id);
     }
-    bool was_auto_delete = q->settings.auto_delete;
+    bool was_auto_delete = q->settings.auto_delete, was_lingering = queue_is_lingering(q);
+    uint8_t old_rules = q->settings.rules;
     if (!outdated) change_settings(m, q, &c);
     if (q->settings.auto_delete != was_auto_delete) consumers_note_auto_delete(m, q, effects);
+    else if (was_lingering) consumers_note_release(q, old_rules, effects);
     CHECK(!tombstone_exists(m, q->id));
     queue_used(m, q);
     q->uses += port && !port->link.id;

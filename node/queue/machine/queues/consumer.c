@@ -115,18 +115,46 @@ static bool is_awaited(const struct queue_machine *m, const struct queue *q, boo
     return lost && q->claimed && q->used_ms + QUEUE_CLAIM_MS > m->now_ms;
 }
 
-static void now_unused(struct queue_machine *m, struct queue *q, uint64_t port, struct effects *effects)
+static bool ends_with_consumers(const struct queue *q)
 {
-    CHECK(!q->consumer_count);
-    q->claimed = false;
-    queue_used(m, q);
-    if (q->parts.mqtt_share) queue_update_timer(m, q);
-    if (!q->settings.auto_delete || !q->had_consumers || q->parts.mqtt_share || q->parts.mqtt_record) return;
+    return q->settings.auto_delete && q->had_consumers && !q->parts.mqtt_share && !q->parts.mqtt_record;
+}
+
+static void tell_unused(struct queue *q, uint64_t port, struct effects *effects)
+{
     q->unused_told = true;
     if (!effects) return;
     struct effect *e = effects_add(effects, EFFECT_QUEUE_UNUSED, 0);
     e->queue = q->id;
     e->unused.last_port = port;
+}
+
+static void now_unused(struct queue_machine *m, struct queue *q, uint64_t port, struct effects *effects)
+{
+    CHECK(!q->consumer_count);
+    q->claimed = false;
+    queue_used(m, q);
+    if (q->parts.mqtt_share || queue_should_linger(q)) queue_update_timer(m, q);
+    else if (ends_with_consumers(q)) tell_unused(q, port, effects);
+}
+
+bool queue_should_linger(const struct queue *q)
+{
+    return (q->settings.rules & RULE_LINGERS) && ends_with_consumers(q) && queue_messages(q);
+}
+
+bool queue_is_lingering(const struct queue *q)
+{
+    return (q->settings.rules & RULE_LINGERS) && ends_with_consumers(q) && !q->consumer_count && !q->claimed &&
+           !q->unused_told;
+}
+
+/* A release that was in force already is about an earlier consumer. */
+void consumers_note_release(struct queue *q, uint8_t old_rules, struct effects *effects)
+{
+    CHECK(!q->consumer_count);
+    uint8_t rules = q->settings.rules;
+    if (!(rules & RULE_LINGERS) || (rules & ~old_rules & RULE_RELEASED)) tell_unused(q, 0, effects);
 }
 
 void consumers_note_auto_delete(struct queue_machine *m, struct queue *q, struct effects *effects)

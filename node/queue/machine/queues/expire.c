@@ -46,7 +46,8 @@ static uint64_t unused_until(const struct queue *q)
     }
     if (q->claimed) return q->used_ms + QUEUE_CLAIM_MS;
     if (q->settings.deliveries_paused) return UINT64_MAX; /* nobody can use it; to go on counts as a use */
-    return q->settings.expires_ms >= 0 ? q->used_ms + (uint64_t)q->settings.expires_ms : UINT64_MAX;
+    uint64_t expires_ms = q->settings.expires_ms >= 0 ? q->used_ms + (uint64_t)q->settings.expires_ms : UINT64_MAX;
+    return queue_is_lingering(q) ? least(expires_ms, q->used_ms + QUEUE_LINGER_MS) : expires_ms;
 }
 
 /* How long expired messages stay, so that selectors can still find them. */
@@ -129,6 +130,11 @@ static void expire_queue(struct queue_machine *m, struct queue *q, struct effect
 {
     uint64_t until = unused_until(q);
     if (until > m->now_ms) return;
+    if (q->claimed && queue_should_linger(q)) {
+        q->claimed = false;
+        lease_start(q, m->now_ms);
+        return;
+    }
     if (machine_has(m, SINCE_SUSPENSION) && !q->claimed && m->now_ms - until > LEASE_LATE_MS) {
         /* The group was not running, so a client's renewal may be waiting. The longer the pause, the more it gets. */
         uint64_t grace_ms = least(LEASE_GRACE_FACTOR * (m->now_ms - until), (uint64_t)q->settings.expires_ms);

@@ -1,5 +1,6 @@
 /* Finds out up to which point the bindings of each broker have their proxies on the other. Warren's clients wait for
- * that after a binding, and so do the messages in the history. */
+ * that after a binding, and so do the messages in the history. A new consumer of an auto-delete queue counts as a binding
+ * of Warren, which is bridged once the link holds RabbitMQ's copy. */
 #include "base/u64.h"
 #include "node/sites/links/migration/migration_internal.h"
 
@@ -73,13 +74,24 @@ static bool lacks_check(const struct migration *m, const struct known_binding *b
            catalog_lists(&m->catalog, MIGRATION_RABBITMQ, b->at[MIGRATION_RABBITMQ].listed);
 }
 
+static bool is_answering(const struct migration *m)
+{
+    return m->now_ms < m->controls[MIGRATION_RABBITMQ].answered_ms + BINDING_PATIENCE_MS;
+}
+
+/* Returns true if the link is about to hold RabbitMQ's copy of the queue, and nothing has failed. */
+static bool is_joining(const struct known_queue *q)
+{
+    return handover_is_pending(q) && !q->at[MIGRATION_RABBITMQ].misses &&
+           !lane_failure(&q->migration->lanes[MIGRATION_RABBITMQ]);
+}
+
 /* When many subscribers move at once, RabbitMQ needs a while for their proxies although it keeps answering. */
 static bool awaits_turn(const struct migration *m, const struct known_binding *b)
 {
     const struct queue_side *s = &b->queue->at[MIGRATION_RABBITMQ];
-    bool awaits_consumer = handover_is_pending(b->queue) && !s->misses && !lane_failure(&m->lanes[s->side]);
-    return (s->proxy.is_busy || b->at[s->side].proxy.is_busy || b->source->is_declaring || awaits_consumer) &&
-           m->now_ms < m->controls[MIGRATION_RABBITMQ].answered_ms + BINDING_PATIENCE_MS;
+    return (s->proxy.is_busy || b->at[s->side].proxy.is_busy || b->source->is_declaring || is_joining(b->queue)) &&
+           is_answering(m);
 }
 
 static void note_binding_of_warren(struct migration *m, const struct known_binding *b, bool is_done)
@@ -117,4 +129,31 @@ void bridging_note(const struct binding_side *s, bool is_done)
     if (b->is_for_replies || b->queue->problem || !catalog_lists(&m->catalog, owner, b->at[owner].listed)) return;
     if (owner == MIGRATION_WARREN) note_binding_of_warren(m, b, is_done);
     else note_binding_of_rabbitmq(m, b, is_done);
+}
+
+/* The link stops holding RabbitMQ's copy if Warren's gets no consumer for a while, so that period begins again. */
+void migration_list_consumer(struct migration *m, struct slice name, uint64_t index)
+{
+    const struct catalog_listing *l = &m->catalog.listings[MIGRATION_WARREN];
+    struct known_queue *q = map_str_get(&m->catalog.queues, name);
+    if (!q || index <= q->consumer.index) return;
+    uint64_t absent_index = l->previous_index;
+    /* An earlier consumer may still be waiting. */
+    if (q->consumer.index > m->progress.warren_index) absent_index = q->consumer.absent_index;
+    q->consumer = (struct announced_consumer){index, l->began_ms, absent_index, m->check.asked_index};
+    q->handover.since_ms = l->began_ms;
+}
+
+void bridging_note_consumer(const struct known_queue *q)
+{
+    struct migration *m = q->migration;
+    const struct announced_consumer *c = &q->consumer;
+    if (!c->index || !can_bind_on_rabbitmq(m) || m->now_ms >= c->since_ms + BINDING_TURN_MS) return;
+    if (m->now_ms >= c->since_ms + BINDING_PATIENCE_MS) {
+        if (!is_joining(q) || !is_answering(m)) return;
+        m->progress.busy_index = m->progress.listed_index;
+    }
+    bool lacks_listing = !m->catalog.listings[MIGRATION_RABBITMQ].number || m->check.listed_index < c->check_index;
+    if ((lacks_listing && !m->listing_error[0]) || handover_awaits_hold(q))
+        m->progress.warren_index = u64_min(m->progress.warren_index, c->absent_index);
 }

@@ -12,6 +12,7 @@
 #include "base/map.h"
 #include "node/sites/links/migration/direction.h"
 #include "node/sites/links/migration/inflow.h"
+#include "router/migration.h"
 
 /* Each pair of a binding to a fanout exchange and a binding behind it is a step, which takes less than a microsecond. */
 enum { CATALOG_ROUTE_STEPS_MAX = 500000 };
@@ -69,7 +70,7 @@ struct counted_room {
 
 /* The state of handover.c. */
 struct handover {
-    uint64_t since_ms; /* when both brokers first had the queue */
+    uint64_t since_ms; /* when both brokers first had the queue, or Warren last announced a consumer */
     bool needs_proxy;  /* The applications have left RabbitMQ's queue, so the proxy gets its bindings too. */
     uint64_t bound_ms; /* since when the proxy has them; or 0 */
     uint64_t held_ms;  /* when the link was last a consumer of RabbitMQ's queue */
@@ -80,8 +81,17 @@ struct handover {
 struct keeping {
     uint64_t read_ms;   /* when RabbitMQ's copy last had a consumer; 0: Warren's is not to be kept */
     uint64_t unread_ms; /* since when it is known to have none; or 0 */
-    bool is_in_force;   /* by Warren's last listing */
+    uint64_t linger_ms; /* since when Warren's copy is known to linger; or 0 */
+    bool is_released;   /* The link has checked since then that RabbitMQ's copy has no consumer. */
+    enum migration_keeping in_force; /* by Warren's last listing */
     bool is_refused;    /* The link keeps too many queues. */
+};
+
+/* The last consumer that a node has announced for an auto-delete queue (router/migration.h). */
+struct announced_consumer {
+    uint64_t index, since_ms; /* of the announcement, and when the link has first listed it */
+    uint64_t absent_index;    /* of the listing before that */
+    uint64_t check_index;     /* of the last request for a check by then */
 };
 
 /* A queue on one broker. */
@@ -132,6 +142,7 @@ struct known_queue {
     struct direction direction;
     struct handover handover;
     struct keeping keeping;
+    struct announced_consumer consumer;
     bool may_have_backlog;      /* on Warren, from before the migration; its first count tells */
     struct own_object exchange; /* leads only to the queue on RabbitMQ */
     struct list bindings;

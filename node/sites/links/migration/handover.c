@@ -158,8 +158,13 @@ bool handover_is_safe(const struct known_queue *q)
 
 bool handover_is_pending(const struct known_queue *q)
 {
+    return !q->handover.needs_proxy && handover_awaits_hold(q);
+}
+
+bool handover_awaits_hold(const struct known_queue *q)
+{
     const struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
-    if (!queue_is_shared(q) || handover_is_safe(q) || !is_wanted(q)) return false;
+    if (!queue_is_shared(q) || is_attached(q) || !is_wanted(q)) return false;
     return s->misses || s->counted_ms < q->handover.since_ms || may_join(q);
 }
 

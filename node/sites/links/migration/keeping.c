@@ -2,22 +2,67 @@
  * of its own.
  *
  * The list of kept queues is part of Warren's topology (router/migration.h), so a copy does not depend on the link's
- * connections or node. Warren deletes a queue that leaves the list if its last consumer has gone in the meantime. */
+ * connections or node. Warren deletes a queue that leaves the list if its last consumer has gone in the meantime.
+ *
+ * The link may not know of RabbitMQ's consumer yet when Warren's last one leaves. So a queue that is not kept lingers if it
+ * has messages, until the link has looked at RabbitMQ again, and has kept or released it. */
 #include "base/u64.h"
 #include "node/sites/links/migration/migration_internal.h"
 
 enum {
     KEPT_OUTAGE_MS = 30 * 60 * 1000, /* for which a queue is kept while the link cannot count RabbitMQ's copy */
     KEPT_QUEUES_MAX = 10000,         /* Their IDs must fit into one parameter. */
+    RELEASED_QUEUES_MAX = 2000,      /* in one list; the others follow in the next */
 };
 
-void migration_list_kept_queue(struct migration *m, struct slice name, bool is_kept)
+void migration_list_kept_list(struct migration *m, bool exists)
+{
+    m->lacks_kept_list = !exists;
+}
+
+static void forget_lingering(struct keeping *k)
+{
+    k->linger_ms = 0;
+    k->is_released = false;
+}
+
+/* A release takes effect when it enters the list. It is then withdrawn, so that a later consumer gets a new check. */
+void migration_list_keeping(struct migration *m, struct slice name, enum migration_keeping keeping)
 {
     struct known_queue *q = map_str_get(&m->catalog.queues, name);
     if (!q) return;
-    bool is_inherited = is_kept && !q->keeping.is_in_force && !q->keeping.read_ms; /* from an earlier link */
-    if (is_inherited) q->keeping.read_ms = m->now_ms;
-    q->keeping.is_in_force = is_kept;
+    struct keeping *k = &q->keeping;
+    bool is_inherited = keeping == KEEPING_KEPT && k->in_force != KEEPING_KEPT && !k->read_ms; /* from an earlier link */
+    if (is_inherited) k->read_ms = m->now_ms;
+    if (keeping != KEEPING_LINGERS) forget_lingering(k);
+    k->in_force = keeping;
+}
+
+void migration_report_lingering(struct migration *m, struct slice queue, bool is_lingering, uint64_t now_ms)
+{
+    struct known_queue *q = map_str_get(&m->catalog.queues, queue);
+    if (!q) return;
+    if (!is_lingering) forget_lingering(&q->keeping);
+    else if (!q->keeping.linger_ms && q->keeping.in_force == KEEPING_LINGERS) q->keeping.linger_ms = now_ms;
+}
+
+/* Returns true if RabbitMQ has been without a consumer of the queue since it began to linger. Otherwise it finds out. */
+static bool check_rabbitmq(struct known_queue *q)
+{
+    struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
+    uint64_t linger_ms = q->keeping.linger_ms;
+    if (!queue_is_shared(q)) return q->migration->catalog.listings[s->side].began_ms > linger_ms;
+    if (s->counted_ms > linger_ms) return !queue_has_consumers(q, s->side);
+    count_queue_if_due(s, 1);
+    return false;
+}
+
+static bool should_release(struct known_queue *q)
+{
+    const struct migration *m = q->migration;
+    const struct keeping *k = &q->keeping;
+    if (!k->linger_ms || k->read_ms) return false;
+    return !m->definition.management_uri || m->now_ms >= k->linger_ms + KEPT_OUTAGE_MS || check_rabbitmq(q);
 }
 
 static bool is_known_to_be_unread(const struct known_queue *q)
@@ -41,22 +86,26 @@ void keeping_steer(struct known_queue *q)
         k->unread_ms && (queue_has_consumers(q, MIGRATION_WARREN) || now_ms >= k->unread_ms + DIRECTION_GRACE_MS);
     if (is_over || now_ms >= k->read_ms + KEPT_OUTAGE_MS || !q->at[MIGRATION_WARREN].is_auto_delete)
         k->read_ms = k->unread_ms = 0;
+    k->is_released = should_release(q);
 }
 
 bool migration_kept_queues(struct migration *m, struct buf *out)
 {
-    size_t count = 0;
-    bool has_changed = false;
+    size_t count = 0, released_count = 0;
+    bool has_changed = m->lacks_kept_list && m->definition.management_uri; /* Queues linger once there is a list. */
     buf_printf(out, "\" ");
     LIST_FOR(&m->catalog.queue_list, link) {
         struct known_queue *q = LIST_ITEM(link, struct known_queue, link);
         const struct queue_side *s = &q->at[MIGRATION_WARREN];
         q->keeping.is_refused = q->keeping.read_ms && count == KEPT_QUEUES_MAX;
-        if (!catalog_lists(&m->catalog, s->side, s->listed)) continue;
+        if (!catalog_lists(&m->catalog, s->side, s->listed) || q->keeping.in_force == KEEPING_NONE) continue;
         bool is_kept = q->keeping.read_ms && !q->keeping.is_refused;
-        if (is_kept) buf_printf(out, "%llu ", (unsigned long long)q->id);
+        bool is_released = q->keeping.is_released && released_count < RELEASED_QUEUES_MAX;
+        if (is_kept || is_released) buf_printf(out, "%s%llu ", is_kept ? "" : "-", (unsigned long long)q->id);
         count += is_kept;
-        has_changed |= is_kept != q->keeping.is_in_force;
+        released_count += is_released;
+        has_changed |= is_kept != (q->keeping.in_force == KEEPING_KEPT) ||
+                       is_released != (q->keeping.in_force == KEEPING_RELEASED);
     }
     buf_put_u8(out, '"');
     return has_changed;
@@ -65,8 +114,8 @@ bool migration_kept_queues(struct migration *m, struct buf *out)
 /* The end of the link's consumer would delete a queue that is not kept. */
 static bool should_flow(const struct known_queue *q)
 {
-    return q->keeping.is_in_force && !q->migration->is_stopping && queue_has_consumers(q, MIGRATION_RABBITMQ) &&
-           !queue_has_consumers(q, MIGRATION_WARREN);
+    return q->keeping.in_force == KEEPING_KEPT && !q->migration->is_stopping &&
+           queue_has_consumers(q, MIGRATION_RABBITMQ) && !queue_has_consumers(q, MIGRATION_WARREN);
 }
 
 /* The link stays out of the way of a new queue's first consumer, unless messages are waiting. */

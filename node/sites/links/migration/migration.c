@@ -103,6 +103,7 @@ static void review(struct migration *m)
     m->proxy_count = proxy_count;
     memcpy(m->counted_queues, m->counting_queues, sizeof m->counted_queues);
     bridging_begin(m);
+    LIST_FOR(&c->queue_list, link) bridging_note_consumer(LIST_ITEM(link, struct known_queue, link));
     LIST_FOR_SAFE(&c->binding_list, link) {
         struct known_binding *b = LIST_ITEM(link, struct known_binding, link);
         for (struct binding_side *s = b->at; s < b->at + MIGRATION_SIDES; s++) bridging_note(s, proxy_steer_binding(s));
@@ -194,7 +195,7 @@ void migration_list_queue(struct migration *m, struct slice name, uint64_t id, e
     struct queue_side *s = catalog_add_queue(&m->catalog, MIGRATION_WARREN, name, presence);
     if (s) s->is_auto_delete = presence == PRESENCE_TEMPORARY && !is_exclusive && !is_mqtt;
     if (!s || s->queue->id == id) return;
-    s->queue->keeping.is_in_force = false;
+    s->queue->keeping = (struct keeping){s->queue->keeping.read_ms, s->queue->keeping.unread_ms};
     bool is_first = !s->queue->id;
     s->queue->id = id;
     if (is_first) homes_restore(m, s->queue);

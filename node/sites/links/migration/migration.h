@@ -40,8 +40,12 @@ bool migration_has_stopped(const struct migration *m);
 void migration_begin_listing(struct migration *m, uint64_t index, uint64_t binding_index, uint64_t now_ms);
 void migration_list_queue(struct migration *m, struct slice name, uint64_t id, enum presence presence,
                           bool is_exclusive);
-/* Follows the call above for an auto-delete queue, with the result of migration_keeps_queue(). */
-void migration_list_kept_queue(struct migration *m, struct slice name, bool is_kept);
+/* These two follow the call above for an auto-delete queue, with the results of migration_keeping_of() and
+ * migration_consumer_index(). */
+void migration_list_keeping(struct migration *m, struct slice name, enum migration_keeping keeping);
+void migration_list_consumer(struct migration *m, struct slice name, uint64_t index);
+/* Says whether migration_kept_list() has found a list. */
+void migration_list_kept_list(struct migration *m, bool exists);
 void migration_list_exchange(struct migration *m, const struct exchange *x);
 struct catalog *migration_catalog(struct migration *m);
 void migration_end_listing(struct migration *m);
@@ -62,6 +66,8 @@ void migration_report_counts(struct migration *m, struct slice queue, const stru
                              uint64_t now_ms);
 /* A client has used a queue of which this node has no replica. `is_poll` says that it was with basic.get. */
 void migration_report_use(struct migration *m, struct slice queue, bool is_poll, uint64_t now_ms);
+/* Reports the result of queue_machine_is_lingering(). For a queue without a replica here, false need not be reported. */
+void migration_report_lingering(struct migration *m, struct slice queue, bool is_lingering, uint64_t now_ms);
 /* Returns true if the link has a use for LISTING_CONNECTIONS. Otherwise that reply may be empty. */
 bool migration_wants_connections(const struct migration *m);
 /* Clients wait for a listing of RabbitMQ that begins after Warren's last one. */
@@ -78,7 +84,7 @@ void migration_report_listing(struct migration *m, const struct slice replies[st
 
 /* Appends the homes of the queues (direction.h) as canonical JSON. Returns false while they are not known yet. */
 bool migration_homes(const struct migration *m, struct buf *out);
-/* Appends the list of the auto-delete queues that Warren is to keep (router/migration.h). Returns true if it differs from
+/* Appends the list of the auto-delete queues that Warren is to keep or release (router/migration.h). Returns true if it differs from
  * Warren's last listing, and so has to be saved. */
 bool migration_kept_queues(struct migration *m, struct buf *out);
 /* Returns up to where clients need not wait for their bindings. */

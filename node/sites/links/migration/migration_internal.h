@@ -65,6 +65,7 @@ struct migration {
     uint64_t charged; /* to the host's budget, for the catalog */
     const char *hold;
     bool is_stopping;
+    bool lacks_kept_list; /* by Warren's last listing */
     uint64_t now_ms, review_ms;
     uint64_t early_review_ms; /* Not even a new binding brings a review before this time. */
     /* How many queues the last pass and the present one have wanted to count. */
@@ -99,6 +100,8 @@ static inline void migration_review_soon(struct migration *m)
 /* A review calls the first function, and then the second with each result of proxy_steer_binding(). */
 void bridging_begin(struct migration *m);
 void bridging_note(const struct binding_side *s, bool is_done);
+/* After the first function, it also calls this one for each queue. */
+void bridging_note_consumer(const struct known_queue *q);
 /* Returns true if RabbitMQ has just lost the binding, and a client of Warren may have repeated it since. */
 bool bridging_is_moving(const struct known_binding *b);
 
@@ -123,13 +126,15 @@ void handover_steer(struct known_queue *q);
 bool handover_is_safe(const struct known_queue *q);
 /* Returns true if the link has yet to see to that. */
 bool handover_is_pending(const struct known_queue *q);
+/* Returns true if the link has yet to see to it that RabbitMQ cannot delete a backlog of the queue. */
+bool handover_awaits_hold(const struct known_queue *q);
 /* Returns false if the next message of the flow from RabbitMQ's copy must wait, because that copy has other consumers and
  * Warren's has none, or has got its batch. */
 bool handover_admits(const struct known_queue *q);
 
 /* --- keeping.c --- */
 
-/* Decides whether Warren's queue is to outlive its last consumer. */
+/* Decides whether Warren's queue is to outlive its last consumer, or to be released. */
 void keeping_steer(struct known_queue *q);
 /* Runs the flow from Warren's copy of a queue for which queue_is_shared() holds. */
 void keeping_steer_flow(struct known_queue *q);

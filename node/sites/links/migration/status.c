@@ -61,8 +61,8 @@ static void add_queue(json_t *queues, const struct known_queue *q, struct totals
     set_text(o, "readers", readers);
     set_text(o, "problem", q->problem);
     if (q->keeping.is_refused)
-        set_text(o, "problem", "the link keeps too many auto-delete queues, so Warren deletes this one with its last consumer");
-    if (q->keeping.is_in_force && q->keeping.read_ms) json_object_set_new(o, "kept", json_true());
+        set_text(o, "problem", "the link keeps too many auto-delete queues, so it cannot move this one's messages to RabbitMQ");
+    if (q->keeping.in_force == KEEPING_KEPT && q->keeping.read_ms) json_object_set_new(o, "kept", json_true());
     if (is_expiring) json_object_set_new(o, "expiring", json_true());
     for (const struct queue_side *s = q->at; s < q->at + MIGRATION_SIDES; s++) {
         if (s->flow && s->flow->is_consuming) set_text(o, "to", side_names[migration_other(s->side)]);

@@ -15,6 +15,8 @@ enum {
     SEND_MS = 4000,
     SEND_GAP_MS = 100,
     BURST = 1500, /* more than the link holds */
+    BACKLOG = 100,
+    CONSUME_WAIT_MS = 3000, /* after which a consumer may start although the link has not finished */
     RESTART_MS = 1000,
     HANDOVER_MS = 10000, /* after which a successor no longer depends on the link's connections */
     STEP_MAX_MS = 120000,
@@ -49,10 +51,21 @@ static bool is_kind(const struct newcomer *x, enum newcomer_kind kind)
     return x->course->plan.newcomer_kind == kind;
 }
 
+/* The predecessor then takes one message and stalls. */
+static bool inherits(const struct newcomer *x)
+{
+    return x->course->plan.succession == SUCCESSION_INHERITS || x->course->plan.succession == SUCCESSION_INHERITS_UNBOUND;
+}
+
+static bool is_bound(const struct newcomer *x)
+{
+    return !is_kind(x, NEWCOMER_NAMED) && x->course->plan.succession != SUCCESSION_INHERITS_UNBOUND;
+}
+
 /* Both consumers then take one message and stall, until the successor has left. */
 static bool leaves_backlog(const struct newcomer *x)
 {
-    return x->course->plan.succession != SUCCESSION_TAKES_OVER;
+    return x->course->plan.succession != SUCCESSION_TAKES_OVER && !inherits(x);
 }
 
 static bool has_successor_left(const struct newcomer *x)
@@ -94,7 +107,7 @@ static struct sending *publish(struct newcomer *x, bool is_owed)
     struct amqp_method m = amqp_method_of(AMQP_BASIC_PUBLISH);
     x->sendings = mem_grow(x->sendings, &x->sending_capacity, x->sending_count + 1, sizeof(struct sending *));
     x->sendings[x->sending_count++] = sent;
-    m.basic_publish.exchange = is_kind(x, NEWCOMER_NAMED) ? slice_str("") : exchange_of(x);
+    m.basic_publish.exchange = is_bound(x) ? exchange_of(x) : slice_str("");
     m.basic_publish.routing_key = slice_str(KEY);
     amqp_properties_encode(&properties, &(struct amqp_properties){0});
     application_put_body(&body, sent->tracked);
@@ -141,16 +154,23 @@ static void declare_queue(struct newcomer *x, struct application *a)
 static void subscribe(struct newcomer *x, struct application *a, struct slice queue)
 {
     struct amqp_method consume = amqp_method_of(AMQP_BASIC_CONSUME), bind = amqp_method_of(AMQP_QUEUE_BIND);
-    consume.basic_consume = (struct amqp_basic_consume){.queue = queue, .no_ack = !leaves_backlog(x)};
+    bool stalls = leaves_backlog(x) || (inherits(x) && a == &x->predecessor);
+    consume.basic_consume = (struct amqp_basic_consume){.queue = queue, .no_ack = !stalls};
     bind.queue_bind = (struct amqp_queue_bind){.queue = queue, .exchange = exchange_of(x), .routing_key = slice_str(KEY)};
     if (a == &x->predecessor) consume.basic_consume.consumer_tag = slice_str(PREDECESSOR_TAG);
     declare_exchange(x, a);
     struct amqp_method qos = amqp_method_of(AMQP_BASIC_QOS);
     qos.basic_qos.prefetch_count = 1;
-    if (leaves_backlog(x)) application_send(a, &qos, 0);
+    if (stalls) application_send(a, &qos, 0);
+    if (is_bound(x) && inherits(x)) application_send(a, &bind, TOKEN_BIND);
     if (a == &x->predecessor || x->course->plan.succession != SUCCESSION_ONLY_DECLARES)
         application_send(a, &consume, TOKEN_CONSUME);
-    if (!is_kind(x, NEWCOMER_NAMED)) application_send(a, &bind, TOKEN_BIND);
+    if (is_bound(x) && !inherits(x)) application_send(a, &bind, TOKEN_BIND);
+}
+
+static bool ends_subscription(const struct newcomer *x, const struct client_event *e)
+{
+    return e->token == (is_bound(x) && !inherits(x) ? TOKEN_BIND : TOKEN_CONSUME);
 }
 
 static void on_delivery(struct newcomer *x, struct slice body)
@@ -175,7 +195,9 @@ static void on_subscriber_event(void *self, const struct client_event *e)
     if (e->kind == CLIENT_EVENT_DELIVERED && !leaves_backlog(x)) on_delivery(x, e->body);
     if (e->kind != CLIENT_EVENT_ANSWERED) return;
     if (e->token == TOKEN_DECLARE) subscribe(x, &x->subscriber, e->method->queue_declare_ok.queue);
-    if (e->token != (is_kind(x, NEWCOMER_NAMED) ? TOKEN_CONSUME : TOKEN_BIND)) return;
+    if (!ends_subscription(x, e)) return;
+    bool has_timed_out = x->course->run.now_ms >= x->step_ms + CONSUME_WAIT_MS;
+    x->is_disturbed |= inherits(x) && has_timed_out && x->course->plan.newcomer_site == SITE_WARREN;
     advance(x);
     if (!is_kind(x, NEWCOMER_SUCCESSOR)) restart_link(x);
 }
@@ -187,15 +209,19 @@ static void on_predecessor_event(void *self, const struct client_event *e)
     struct newcomer *x = self;
     x->is_disturbed |= e->kind == CLIENT_EVENT_OPENED && x->step > STEP_CONNECT;
     if (e->kind == CLIENT_EVENT_OPENED) declare_queue(x, &x->predecessor);
-    if (e->kind == CLIENT_EVENT_DELIVERED) on_delivery(x, e->body);
+    if (e->kind == CLIENT_EVENT_DELIVERED && !inherits(x)) on_delivery(x, e->body);
     if (e->kind == CLIENT_EVENT_DELIVERED) x->held_tag = e->method->basic_deliver.delivery_tag;
     if (e->kind != CLIENT_EVENT_ANSWERED) return;
     if (e->token == TOKEN_DECLARE) subscribe(x, &x->predecessor, slice_str(KEY));
-    x->has_predecessor |= e->token == TOKEN_BIND;
+    x->has_predecessor |= ends_subscription(x, e);
 }
 
 static void tick_predecessor(struct newcomer *x)
 {
+    if (inherits(x) && x->step >= STEP_SEND) {
+        application_disconnect(&x->predecessor);
+        return;
+    }
     if (x->predecessor.is_open && x->held_tag && has_successor_left(x)) {
         client_ack(x->predecessor.client, APPLICATION_CHANNEL, x->held_tag, false);
         x->held_tag = 0;
@@ -241,6 +267,7 @@ static void tick_publisher(struct newcomer *x, uint64_t now_ms)
     bool succeeds = is_kind(x, NEWCOMER_SUCCESSOR);
     if (x->step == STEP_CONNECT && x->subscriber.is_open && x->has_predecessor == succeeds) {
         if (!x->course->plan.has_new_exchange && !succeeds) x->early = publish(x, false);
+        for (unsigned i = 0; inherits(x) && i < BACKLOG; i++) publish(x, true);
         advance(x);
     } else if (x->step == STEP_SEND && now_ms >= x->send_ms) {
         send_next(x);
@@ -249,9 +276,15 @@ static void tick_publisher(struct newcomer *x, uint64_t now_ms)
     }
 }
 
+/* A successor that inherits comes so soon that the link may not know of its predecessor. */
+static bool is_quiet_over(const struct newcomer *x, uint64_t now_ms)
+{
+    return inherits(x) ? x->sendings[x->sending_count - 1]->tracked->confirmed_ms : now_ms >= x->step_ms + QUIET_MS;
+}
+
 static void tick_subscriber(struct newcomer *x, uint64_t now_ms)
 {
-    if (x->subscriber.is_open && x->step == STEP_QUIET && now_ms >= x->step_ms + QUIET_MS) {
+    if (x->subscriber.is_open && x->step == STEP_QUIET && is_quiet_over(x, now_ms)) {
         declare_queue(x, &x->subscriber);
         advance(x);
     }

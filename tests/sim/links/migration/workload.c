@@ -165,6 +165,11 @@ void workload_draw(struct workload_plan *w, struct scenario *s, uint64_t seed)
     if (w->newcomer_kind != NEWCOMER_BOUND) w->has_new_exchange = false;
     if (w->newcomer_kind == NEWCOMER_SUCCESSOR && chance(d, 60))
         w->succession = ONE_OF(d, SUCCESSION_TRIAL, SUCCESSION_RETURNS, SUCCESSION_ONLY_DECLARES);
+    if (w->newcomer_kind == NEWCOMER_BOUND && chance(d, 30)) {
+        w->newcomer_kind = NEWCOMER_SUCCESSOR;
+        w->succession = ONE_OF(d, SUCCESSION_INHERITS, SUCCESSION_INHERITS_UNBOUND);
+        w->has_new_exchange = w->restarts_for_newcomer = false;
+    }
 }
 
 static void print_service(const struct service_plan *p, unsigned number, FILE *out)
@@ -196,7 +201,8 @@ void workload_print(const struct workload_plan *w, FILE *out)
                 w->has_fanout ? " behind a fanout" : "", w->dead_letters_refused ? " dead-lettering" : "",
                 w->pauses_by_removal ? "removal" : "silence");
     static const char *const kinds[] = {"new subscriber", "receiver by name", "successor"};
-    static const char *const successions[] = {"", " on trial", " that returns", " that only declares"};
+    static const char *const successions[] = {
+        "", " on trial", " that returns", " that only declares", " that inherits", " that inherits by name"};
     if (w->has_api)
         fprintf(out, "  %s%s at %c%s%s%s\n", kinds[w->newcomer_kind], successions[w->succession],
                 site_letter(w->newcomer_site),

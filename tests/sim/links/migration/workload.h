@@ -57,15 +57,18 @@ enum one_sided_use {
 enum newcomer_kind {
     NEWCOMER_BOUND,
     NEWCOMER_NAMED,     /* It is on RabbitMQ and has no binding. The publisher sends to its queue by name. */
-    NEWCOMER_SUCCESSOR, /* It is in Warren, and its auto-delete queue already has a consumer on RabbitMQ. */
+    NEWCOMER_SUCCESSOR, /* Its auto-delete queue already has a consumer on the other broker. */
 };
 
-/* What becomes of a successor. Unless it takes over, it leaves a backlog, which its predecessor must get. */
+/* What becomes of a successor. Unless it takes over or inherits, it leaves a backlog, which its predecessor must get.
+ * Only one that inherits can be on RabbitMQ. */
 enum succession {
     SUCCESSION_TAKES_OVER,    /* The predecessor leaves. */
     SUCCESSION_TRIAL,         /* The successor leaves, and the publisher is on RabbitMQ. */
     SUCCESSION_RETURNS,       /* The same with the publisher in Warren. */
     SUCCESSION_ONLY_DECLARES, /* It declares and binds the queue, but never consumes. The publisher is in Warren. */
+    SUCCESSION_INHERITS,      /* The predecessor has a backlog, and leaves as soon as the successor consumes. */
+    SUCCESSION_INHERITS_UNBOUND, /* The same for a queue that gets its messages by name. */
 };
 
 struct workload_plan {

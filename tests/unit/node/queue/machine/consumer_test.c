@@ -1,5 +1,6 @@
 /* Consumers: exclusive, single active, by priority; and what happens to queues that nobody uses any more. */
 #include "node/queue/machine/core/compat.h"
+#include "node/queue/machine/queue_uses.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 static struct queue_settings single_active(void)
@@ -184,6 +185,79 @@ static void a_released_queue_waits_for_a_client_that_has_declared_it(void **stat
     ask_queue(b, 2, COMMAND_CLAIM, 1);
     configure(b, 1, s);
     assert_true(queue_machine_keeps_queue(b->queues, 1));
+}
+
+static struct queue_settings auto_delete_with(uint8_t rules)
+{
+    struct queue_settings s = plain_settings();
+    s.auto_delete = true;
+    s.rules = rules;
+    return s;
+}
+
+static void consume_with_backlog(struct bench *b, uint8_t rules)
+{
+    machine_upgrade(b->queues, MACHINE_VERSION_1_1);
+    configure(b, 1, auto_delete_with(rules));
+    attach(b, 1, 1, 1, 0);
+    publish(b, 1, "a");
+}
+
+static void leave_backlog(struct bench *b, uint8_t rules)
+{
+    consume_with_backlog(b, rules);
+    lose_port(b, 1);
+    restart(b);
+    assert_true(queue_machine_is_lingering(b->queues, 1));
+}
+
+static void an_empty_queue_does_not_linger(void **state)
+{
+    struct bench *b = *state;
+    machine_upgrade(b->queues, MACHINE_VERSION_1_1);
+    configure(b, 1, auto_delete_with(RULE_LINGERS));
+    attach(b, 1, 1, 1, 0);
+    lose_port(b, 1);
+    assert_false(queue_machine_keeps_queue(b->queues, 1));
+}
+
+static void a_backlog_lingers_until_a_new_release(void **state)
+{
+    struct bench *b = *state;
+    leave_backlog(b, RULE_LINGERS | RULE_RELEASED);
+    configure(b, 1, auto_delete_with(RULE_LINGERS | RULE_RELEASED));
+    configure(b, 1, auto_delete_with(RULE_LINGERS));
+    assert_true(queue_machine_keeps_queue(b->queues, 1));
+    configure(b, 1, auto_delete_with(RULE_LINGERS | RULE_RELEASED));
+    assert_false(queue_machine_keeps_queue(b->queues, 1));
+}
+
+static void a_backlog_lingers_until_the_migration_ends(void **state)
+{
+    struct bench *b = *state;
+    leave_backlog(b, RULE_LINGERS);
+    configure(b, 1, auto_delete_with(0));
+    assert_false(queue_machine_keeps_queue(b->queues, 1));
+}
+
+static void a_backlog_lingers_for_half_an_hour_at_most(void **state)
+{
+    struct bench *b = *state;
+    leave_backlog(b, RULE_LINGERS);
+    pass(b, 30 * 60 * 1000 - 1);
+    assert_true(queue_machine_keeps_queue(b->queues, 1));
+    pass(b, 1);
+    assert_false(queue_machine_keeps_queue(b->queues, 1));
+}
+
+static void a_backlog_lingers_after_a_declaration_without_a_consumer(void **state)
+{
+    struct bench *b = *state;
+    consume_with_backlog(b, RULE_LINGERS);
+    ask_queue(b, 2, COMMAND_CLAIM, 1);
+    lose_port(b, 1);
+    pass(b, QUEUE_CLAIM_MS);
+    assert_true(queue_machine_is_lingering(b->queues, 1));
 }
 
 static void a_new_leader_says_again_which_queues_are_unused(void **state)
@@ -442,6 +516,11 @@ int main(void)
         BENCH_TEST(an_auto_delete_queue_is_unused_after_its_last_consumer),
         BENCH_TEST(a_kept_queue_is_unused_once_it_is_released),
         BENCH_TEST(a_released_queue_waits_for_a_client_that_has_declared_it),
+        BENCH_TEST(an_empty_queue_does_not_linger),
+        BENCH_TEST(a_backlog_lingers_until_a_new_release),
+        BENCH_TEST(a_backlog_lingers_until_the_migration_ends),
+        BENCH_TEST(a_backlog_lingers_for_half_an_hour_at_most),
+        BENCH_TEST(a_backlog_lingers_after_a_declaration_without_a_consumer),
         BENCH_TEST(a_new_leader_says_again_which_queues_are_unused),
         BENCH_TEST(a_declared_queue_outlives_the_consumer_of_a_lost_client),
         BENCH_TEST(a_declared_queue_outlives_the_consumer_of_a_lost_node),

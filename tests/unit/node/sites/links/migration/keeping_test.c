@@ -1,0 +1,134 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "base/mem.h"
+#include "node/sites/links/migration/migration_internal.h"
+
+enum { START_MS = 1000, OUTAGE_MS = 30 * 60 * 1000, KEPT_MAX = 10000 };
+
+/* A link that has no connections. The tests enter its listings and counts. */
+static int set_up(void **state)
+{
+    static char uri[] = "http://127.0.0.1";
+    struct migration *m = *state = mem_zalloc(sizeof *m);
+    m->now_ms = START_MS;
+    m->definition.management_uri = uri;
+    catalog_init(&m->catalog, m);
+    catalog_begin(&m->catalog, MIGRATION_RABBITMQ, m->now_ms);
+    catalog_begin(&m->catalog, MIGRATION_WARREN, m->now_ms);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct migration *m = *state;
+    catalog_close(&m->catalog);
+    mem_free(m);
+    return 0;
+}
+
+static struct known_queue *add_to_warren(struct migration *m, unsigned id)
+{
+    char name[16];
+    snprintf(name, sizeof name, "q%u", id);
+    struct queue_side *s = catalog_add_queue(&m->catalog, MIGRATION_WARREN, slice_str(name), PRESENCE_TEMPORARY);
+    s->is_auto_delete = true;
+    s->queue->id = id;
+    migration_list_keeping(m, s->queue->name, KEEPING_LINGERS);
+    return s->queue;
+}
+
+static void add_to_rabbitmq(struct known_queue *q, uint32_t consumers)
+{
+    struct migration *m = q->migration;
+    struct queue_side *s = catalog_add_queue(&m->catalog, MIGRATION_RABBITMQ, q->name, PRESENCE_TEMPORARY);
+    s->is_auto_delete = true;
+    s->is_counting = true; /* The link therefore requests no count. */
+    count_record(s, 0, consumers, m->now_ms);
+}
+
+static void assert_list(struct known_queue *q, const char *expected)
+{
+    struct buf list = {0};
+    keeping_steer(q);
+    migration_kept_queues(q->migration, &list);
+    buf_put_u8(&list, 0);
+    assert_string_equal((const char *)list.data, expected);
+    buf_close(&list);
+}
+
+static void a_release_needs_a_later_listing(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *q = add_to_warren(m, 7);
+    migration_report_lingering(m, q->name, true, m->now_ms);
+    assert_list(q, "\" \"");
+    catalog_begin(&m->catalog, MIGRATION_RABBITMQ, ++m->now_ms);
+    assert_list(q, "\" -7 \"");
+    migration_list_keeping(m, q->name, KEEPING_RELEASED);
+    assert_list(q, "\" \"");
+}
+
+static void the_release_of_a_shared_queue_needs_a_later_count(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *q = add_to_warren(m, 7);
+    add_to_rabbitmq(q, 0);
+    migration_report_lingering(m, q->name, true, m->now_ms);
+    catalog_begin(&m->catalog, MIGRATION_RABBITMQ, ++m->now_ms);
+    assert_list(q, "\" \"");
+    add_to_rabbitmq(q, 0);
+    assert_list(q, "\" -7 \"");
+    add_to_rabbitmq(q, 1);
+    assert_list(q, "\" 7 \"");
+}
+
+static void keeping_and_lingering_end_in_a_long_outage(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *q = add_to_warren(m, 7);
+    add_to_rabbitmq(q, 1);
+    m->now_ms += OUTAGE_MS - 1;
+    assert_list(q, "\" 7 \"");
+    m->now_ms++;
+    assert_list(q, "\" \"");
+    migration_report_lingering(m, q->name, true, m->now_ms);
+    m->now_ms += OUTAGE_MS - 1;
+    assert_list(q, "\" \"");
+    m->now_ms++;
+    assert_list(q, "\" -7 \"");
+}
+
+static void the_number_of_kept_queues_is_limited(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *last = NULL, *previous = NULL;
+    struct buf list = {0};
+    for (unsigned id = 1; id <= KEPT_MAX + 1; id++) {
+        previous = last;
+        last = add_to_warren(m, id);
+        add_to_rabbitmq(last, 1);
+        keeping_steer(last);
+    }
+    assert_true(migration_kept_queues(m, &list));
+    buf_put_u8(&list, 0);
+    assert_non_null(strstr((const char *)list.data, " 10000 \""));
+    assert_false(previous->keeping.is_refused);
+    assert_true(last->keeping.is_refused);
+    buf_close(&list);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_release_needs_a_later_listing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_release_of_a_shared_queue_needs_a_later_count, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(keeping_and_lingering_end_in_a_long_outage, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_number_of_kept_queues_is_limited, set_up, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
