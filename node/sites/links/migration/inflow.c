@@ -27,6 +27,8 @@ static bool take_credit(struct inflow *p, uint64_t limit, uint64_t now_ms)
     if (p->awaits_credit) most = u64_max(most, rate * LATENESS_MS);
     uint64_t idle_ms = p->credit_ms ? now_ms - u64_min(p->credit_ms, now_ms) : most;
     p->credit = idle_ms > most / rate ? most : u64_min(p->credit + idle_ms * rate, most);
+    if (p->was_stalled) p->credit = 0;
+    p->was_stalled = false;
     p->credit_ms = now_ms;
     p->awaits_credit = p->credit < WHOLE;
     if (p->awaits_credit) return false;
@@ -76,4 +78,9 @@ void inflow_note_pause(struct inflow *p)
 {
     p->is_behind = p->awaits_credit = false;
     p->lowest_ms = p->open_until_ms = 0;
+}
+
+void inflow_note_stall(struct inflow *p)
+{
+    p->was_stalled = true;
 }

@@ -32,6 +32,7 @@ struct inflow {
     uint64_t arrivals_per_s;
     uint64_t credit, credit_ms; /* in thousandths of a message */
     bool awaits_credit;
+    bool was_stalled; /* since the credit was last computed */
 };
 
 /* A count of the queue. */
@@ -51,5 +52,7 @@ void inflow_note_count(struct inflow *p, uint64_t limit, struct inflow_count cou
 void inflow_note_backlog(struct inflow *p, uint64_t limit, uint64_t backlog, uint64_t now_ms);
 /* Says that the link cannot publish at present, for which the consumers are not to blame. */
 void inflow_note_pause(struct inflow *p);
+/* Says that messages which have passed are held up. They will arrive all at once, so no burst may follow them. */
+void inflow_note_stall(struct inflow *p);
 
 #endif

@@ -114,7 +114,10 @@ bool proxy_admit(struct queue_side *s)
     sample_if_due(s, now_ms);
     uint64_t stall_ms = stalled_ms(f, now_ms), limit = limit_of(s);
     if (stall_ms >= PAUSE_MS) inflow_note_pause(inflow);
-    if (stall_ms >= STALL_MS) return false;
+    if (stall_ms >= STALL_MS) {
+        if (f->relay.held) inflow_note_stall(inflow);
+        return false;
+    }
     bool is_admitted = inflow_admit(inflow, limit, now_ms);
     s->pace.is_count_complete &= !is_admitted;
     count_if_due(s, !is_admitted, now_ms);

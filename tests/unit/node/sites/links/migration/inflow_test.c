@@ -90,6 +90,19 @@ static void a_queue_without_counts_gets_little_more_than_arrives(void **state)
     assert_int_equal(s.dropped, 0);
 }
 
+static void no_burst_follows_messages_that_were_held_up(void **state)
+{
+    (void)state;
+    struct inflow inflow = {.is_blind = true};
+    const uint64_t limit = 20, resumed_ms = 10000;
+    assert_true(inflow_admit(&inflow, limit, 1));
+    inflow_note_stall(&inflow);
+    assert_false(inflow_admit(&inflow, limit, resumed_ms));
+    uint64_t due_ms = resumed_ms + inflow_delay_ms(&inflow, limit);
+    assert_true(inflow_admit(&inflow, limit, due_ms));
+    assert_false(inflow_admit(&inflow, limit, due_ms));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -99,6 +112,7 @@ int main(void)
         cmocka_unit_test(a_stuck_consumer_gets_the_newest_messages),
         cmocka_unit_test(a_rate_that_counts_cannot_follow_drops_nothing),
         cmocka_unit_test(a_queue_without_counts_gets_little_more_than_arrives),
+        cmocka_unit_test(no_burst_follows_messages_that_were_held_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
