@@ -13,6 +13,7 @@ enum {
     IN_FLIGHT_MS = 2000, /* until the link has the messages that were routed just before the proxy was bound */
     DELETION_MS = 10000, /* until RabbitMQ has deleted a queue that the link has left */
     RECOUNT_MS = 20,     /* at least, between two counts that look for room for another batch */
+    SHORT_BACKOFF_MS = 2 * FLOW_BACKOFF_MIN_MS,
 };
 
 static bool is_attached(const struct known_queue *q)
@@ -35,6 +36,14 @@ static bool may_join(const struct known_queue *q)
            (!s->flow || q->migration->now_ms >= s->flow->retry_ms);
 }
 
+/* A link that RabbitMQ keeps refusing must not hold up Warren's clients. */
+static bool will_retry_soon(const struct known_queue *q)
+{
+    const struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
+    return s->flow && s->flow->backoff_ms <= SHORT_BACKOFF_MS && queue_has_consumers(q, s->side) &&
+           !s->has_exclusive_consumer;
+}
+
 static void join(struct known_queue *q)
 {
     struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
@@ -42,8 +51,7 @@ static void join(struct known_queue *q)
     if (s->misses || (f && f->is_consuming) || !count_is_fresh(s, f ? f->failed_ms : 0)) return;
     if (!f) s->flow = flow_create(&q->migration->lanes[s->side], q->name, q->name, s);
     q->handover.limit = 0;
-    flow_set_delivery_limit(s->flow, 0); /* A look over AMQP 1.0 would cancel the consumer. */
-    flow_start(s->flow, FLOW_UNLIMITED);
+    flow_stay(s->flow);
 }
 
 /* Returns true once the proxy has all bindings of Warren's queue. Without any, it could not replace the queue. */
@@ -165,12 +173,16 @@ bool handover_awaits_hold(const struct known_queue *q)
 {
     const struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
     if (!queue_is_shared(q) || is_attached(q) || !is_wanted(q)) return false;
-    return s->misses || s->counted_ms < q->handover.since_ms || may_join(q);
+    return s->misses || s->counted_ms < q->handover.since_ms || may_join(q) || will_retry_soon(q);
 }
 
 bool handover_admits(const struct known_queue *q)
 {
     if (!queue_is_shared(q) || !queue_has_consumers(q, MIGRATION_RABBITMQ)) return true;
-    const struct relay *r = &q->at[MIGRATION_RABBITMQ].flow->relay;
-    return queue_has_consumers(q, MIGRATION_WARREN) && r->accepted + relay_pending(r) < q->handover.limit;
+    const struct flow *f = q->at[MIGRATION_RABBITMQ].flow;
+    const struct relay *r = &f->relay;
+    /* The lane would return several such messages, but a consumer cannot take fewer than one. */
+    bool holds_up_others = f->waiting_count == 1 && !relay_pending(r) && lane_is_full(f->lane);
+    return queue_has_consumers(q, MIGRATION_WARREN) &&
+           (holds_up_others || r->accepted + relay_pending(r) < q->handover.limit);
 }

@@ -5,7 +5,10 @@
 #include "base/u64.h"
 #include "node/sites/links/migration/lane_internal.h"
 
-enum { PREFETCH_DIVISOR = 8 };
+enum {
+    PREFETCH_DIVISOR = 8,
+    STAYING_SHARE_DIVISOR = 4, /* of the lane's memory, for the waiting messages of a flow that must stay */
+};
 
 struct waiting_message {
     struct list link;
@@ -63,10 +66,17 @@ void flow_start(struct flow *f, uint64_t quota)
 {
     CHECK(quota > 0);
     f->is_wanted = true;
-    f->is_polling = false;
+    f->is_polling = f->must_stay = false;
     f->quota = quota;
     f->active_ms = f->lane->now_ms;
     flow_schedule(f);
+}
+
+void flow_stay(struct flow *f)
+{
+    flow_set_delivery_limit(f, 0); /* A look over AMQP 1.0 would cancel the consumer. */
+    flow_start(f, FLOW_UNLIMITED);
+    f->must_stay = true;
 }
 
 void flow_poll(struct flow *f)
@@ -243,12 +253,13 @@ void flow_forget_messages(struct flow *f)
 void flow_return(struct flow *f)
 {
     struct client *source = f->lane->source.client;
-    CHECK(!f->is_wanted || f->reading.must_cancel);
+    CHECK(!f->is_wanted || f->reading.must_cancel || f->must_replace);
     if (f->reading.link) lane_abandon_link(f);
     if (!f->source_channel) return;
     uint16_t channel = f->source_channel->number;
     lane_steer_consumer(f);
-    f->is_returning = true;
+    bool is_replaced = f->must_stay && f->is_consuming && !f->must_replace;
+    f->is_returning = !is_replaced;
     relay_return(&f->relay, source, channel);
     LIST_FOR(&f->waiting, link) client_nack(source, channel, LIST_ITEM(link, struct waiting_message, link)->tag, true);
     flow_forget_messages(f);
@@ -266,14 +277,29 @@ static bool is_stuck(const struct flow *f)
     return relay_is_refused(&f->relay) || (!f->relay.held && (f->waiting_count || f->relay.undeliverable.count));
 }
 
+static uint64_t bytes_max_of(const struct lane *l)
+{
+    return l->share ? u64_min(l->share, RELAY_BYTES_MAX) : RELAY_BYTES_MAX;
+}
+
+/* The messages of such a flow can wait for as long as applications are busy, and must leave room for the other flows. */
+static bool waits_with_too_much(const struct flow *f)
+{
+    return f->must_stay && f->is_wanted && f->waiting_count > 1 && f->waiting_count == flow_pending(f) &&
+           f->waiting_bytes >= bytes_max_of(f->lane) / STAYING_SHARE_DIVISOR;
+}
+
 /* A return can count towards a delivery limit, so the flow holds fewer messages afterwards. */
 static void return_if_stuck(struct flow *f)
 {
     const struct lane *l = f->lane;
     bool takes_much = !l->has_one_flow && lane_is_full(l) && f->charged >= l->bytes / l->flows.count;
-    if ((f->is_wanted && !takes_much) || !is_stuck(f)) return;
+    if (waits_with_too_much(f)) takes_much = true;
+    else if ((f->is_wanted && !takes_much) || !is_stuck(f)) return;
     if (takes_much) f->prefetch = (uint16_t)u64_max(u64_min(flow_pending(f), f->prefetch) / PREFETCH_DIVISOR, 1);
-    flow_fail(f, "the destination does not take its messages", slice_str(""));
+    f->must_replace = f->must_stay && f->is_wanted;
+    /* A backoff would keep the flow from holding the queue again. */
+    if (!f->must_stay) flow_fail(f, "the destination does not take its messages", slice_str(""));
     flow_return(f);
 }
 
@@ -328,7 +354,7 @@ void lane_close(struct lane *l)
 
 bool lane_is_full(const struct lane *l)
 {
-    return l->bytes >= RELAY_BYTES_MAX || (l->share && l->bytes >= l->share);
+    return l->bytes >= bytes_max_of(l);
 }
 
 static bool holds_files(const struct lane *l)
@@ -384,7 +410,8 @@ static bool turn_flow(struct flow *f)
     }
     return_if_stuck(f);
     if (f->relay.halted && f->relay.resume_ms > l->now_ms) l->wake_ms = u64_min(l->wake_ms, f->relay.resume_ms);
-    if (f->is_wanted == f->is_consuming && !flow_pending(f) && !reading_is_busy(f)) list_remove(&f->in_work);
+    bool is_settled = f->is_wanted == f->is_consuming && !f->must_replace;
+    if (is_settled && !flow_pending(f) && !reading_is_busy(f)) list_remove(&f->in_work);
     return has_channel;
 }
 

@@ -44,6 +44,8 @@ struct flow {
     struct source_channel *source_channel; /* NULL: it has neither a consumer nor messages */
     bool is_consuming;
     bool is_polling;    /* It was last started by flow_poll(). */
+    bool must_stay;     /* It was last started by flow_stay(). */
+    bool must_replace;  /* Its consumer is to be replaced by one with the present `prefetch`. */
     bool is_getting;    /* Its basic.get is outstanding. */
     bool is_returning;  /* Messages that its last consumer still brings go back to the source. */
     uint16_t prefetch;  /* the most that it may use */
@@ -118,6 +120,8 @@ uint64_t lane_deadline_ms(const struct lane *l);
 void lane_note_amqp10(struct lane *l, uint64_t now_ms);
 /* Returns why the lane cannot move the messages of its flows, or NULL. */
 const char *lane_failure(const struct lane *l);
+/* Returns true if its messages take so much memory that it does not read from the source. */
+bool lane_is_full(const struct lane *l);
 /* Returns true if closing the lane would repeat no message that the destination has got. */
 bool lane_is_drained(const struct lane *l);
 
@@ -127,6 +131,9 @@ struct flow *flow_create(struct lane *l, struct slice source, struct slice dest,
 void flow_destroy(struct flow *f);
 /* Lets it take about `quota` messages. After a failure, it first waits until `retry_ms`. */
 void flow_start(struct flow *f, uint64_t quota);
+/* Starts a consumer that keeps an auto-delete queue alive. If its messages have to go back, a consumer with a smaller
+ * prefetch takes its place without a gap. */
+void flow_stay(struct flow *f);
 /* Lets it take messages with basic.get until the queue is empty. Unlike a consumer, that deletes no auto-delete queue. */
 void flow_poll(struct flow *f);
 /* Says that the source queue has ready messages. Call it before flow_start(). */

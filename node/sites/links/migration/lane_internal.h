@@ -29,12 +29,11 @@ void flow_fail(struct flow *f, const char *what, struct slice text);
 void flow_return(struct flow *f);
 /* Drops its messages, which the source has taken back by closing their channel. */
 void flow_forget_messages(struct flow *f);
-bool lane_is_full(const struct lane *l);
 
 /* --- lane_source.c --- */
 
 void lane_source_event(void *lane, const struct client_event *e);
-/* Starts or cancels the flow's consumer, as far as is wanted and possible. */
+/* Starts, replaces or cancels the flow's consumer, as far as is wanted and possible. */
 void lane_steer_consumer(struct flow *f);
 /* Sends the requests that show when cancels have taken effect. Call it at the end of a turn. */
 void lane_confirm_cancels(struct lane *l);

@@ -17,14 +17,21 @@ static struct slice consumer_tag(const struct flow *f, char text[static TAG_SIZE
     return slice_str(text);
 }
 
-/* Returns NULL unless the flow of this consumer tag still uses `channel`. */
+static bool is_current(const struct flow *f, struct slice tag)
+{
+    char own[TAG_SIZE];
+    return slice_equal(tag, consumer_tag(f, own));
+}
+
+/* Returns NULL unless the flow of this consumer tag still uses `channel`, and has not replaced that consumer. */
 static struct flow *find_flow(const struct lane *l, struct slice tag, const struct source_channel *channel)
 {
     uint64_t id = 0;
+    struct slice whole_tag = tag;
     if (!split_prefix(&tag, MIGRATION_TAG_PREFIX)) return NULL;
     for (size_t i = 0; i < tag.size && tag.data[i] != '-'; i++) id = id * 10 + (uint8_t)(tag.data[i] - '0');
     struct flow *f = map_u64_get(&l->flows, id);
-    return f && f->source_channel == channel ? f : NULL;
+    return f && f->source_channel == channel && (!f->must_stay || is_current(f, whole_tag)) ? f : NULL;
 }
 
 static bool is_free(const struct source_channel *channel)
@@ -95,17 +102,32 @@ static void get(struct flow *f, struct source_channel *channel)
 }
 
 /* It asks for no reply, because it must also work while the lane does not read from the source. */
-static void cancel(struct flow *f)
+static void send_cancel(struct flow *f, struct slice tag)
 {
-    char tag[TAG_SIZE];
     struct source_channel *channel = f->source_channel;
     struct amqp_method m = amqp_method_of(AMQP_BASIC_CANCEL);
-    m.basic_cancel = (struct amqp_basic_cancel){.consumer_tag = consumer_tag(f, tag), .no_wait = true};
+    m.basic_cancel = (struct amqp_basic_cancel){.consumer_tag = tag, .no_wait = true};
     client_send(f->lane->source.client, channel->number, &m, 0);
     channel->has_cancelled = true;
     f->steady_at = channel->requests + 1;
-    f->is_consuming = false;
     f->changes++;
+}
+
+static void cancel(struct flow *f)
+{
+    char tag[TAG_SIZE];
+    send_cancel(f, consumer_tag(f, tag));
+    f->is_consuming = false;
+}
+
+/* The source handles a channel's methods in order, so the queue is never without a consumer. */
+static void replace(struct flow *f)
+{
+    char text[TAG_SIZE];
+    struct slice old_tag = consumer_tag(f, text);
+    consume(f, f->source_channel);
+    send_cancel(f, old_tag);
+    f->must_replace = false;
 }
 
 bool flow_may_consume(const struct flow *f)
@@ -120,6 +142,8 @@ void lane_steer_consumer(struct flow *f)
 {
     if (f->reading.link) return;
     if (f->is_consuming && (!f->is_wanted || f->reading.must_cancel)) cancel(f);
+    if (!f->is_consuming) f->must_replace = false;
+    if (f->must_replace && is_free(f->source_channel)) replace(f);
     if (!flow_may_consume(f) || !reading_prefetch(f)) return;
     struct source_channel *channel = choose_channel(f);
     if (!channel || !is_free(channel)) return;
@@ -175,9 +199,8 @@ static void on_delivery(struct lane *l, struct flow *f, const struct client_even
 
 static void on_cancelled(struct lane *l, const struct source_channel *channel, struct slice tag)
 {
-    char own[TAG_SIZE];
     struct flow *f = find_flow(l, tag, channel);
-    if (!f || !f->is_consuming || !slice_equal(tag, consumer_tag(f, own))) return;
+    if (!f || !f->is_consuming || !is_current(f, tag)) return;
     f->is_consuming = false;
     f->changes++;
     flow_fail(f, "the source has cancelled the consumer; the queue may have been deleted", slice_str(""));

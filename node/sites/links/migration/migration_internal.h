@@ -129,7 +129,7 @@ bool handover_is_pending(const struct known_queue *q);
 /* Returns true if the link has yet to see to it that RabbitMQ cannot delete a backlog of the queue. */
 bool handover_awaits_hold(const struct known_queue *q);
 /* Returns false if the next message of the flow from RabbitMQ's copy must wait, because that copy has other consumers and
- * Warren's has none, or has got its batch. */
+ * Warren's has none, or has got its batch. A single message that fills the lane does not wait for a batch. */
 bool handover_admits(const struct known_queue *q);
 
 /* --- keeping.c --- */

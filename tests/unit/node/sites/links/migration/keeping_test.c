@@ -122,6 +122,20 @@ static void the_number_of_kept_queues_is_limited(void **state)
     buf_close(&list);
 }
 
+static void a_consumer_waits_through_a_short_backoff(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *q = add_to_warren(m, 7);
+    struct flow failed = {.backoff_ms = FLOW_BACKOFF_MIN_MS, .retry_ms = m->now_ms + FLOW_BACKOFF_MIN_MS};
+    add_to_rabbitmq(q, 1);
+    m->definition.drain_to = MIGRATION_NEITHER;
+    q->handover.since_ms = m->now_ms;
+    q->at[MIGRATION_RABBITMQ].flow = &failed;
+    assert_true(handover_awaits_hold(q));
+    failed.backoff_ms = FLOW_BACKOFF_MAX_MS;
+    assert_false(handover_awaits_hold(q));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -129,6 +143,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_release_of_a_shared_queue_needs_a_later_count, set_up, tear_down),
         cmocka_unit_test_setup_teardown(keeping_and_lingering_end_in_a_long_outage, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_number_of_kept_queues_is_limited, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_consumer_waits_through_a_short_backoff, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
