@@ -500,6 +500,72 @@ def a_successor_inherits_a_backlog(both):
         await_deleted(both, queue)
 
 
+def a_backlog_of_large_messages_is_held(both):
+    """The link remains a consumer of RabbitMQ's copy although it has no memory for the messages that it has taken, whether they wait
+    for their batch or for room in Warren's copy."""
+    bodies, limit = [body.ljust(40000) for body in kit.numbered(1200)], path_of("policies", "/", "crowded")
+    both.warren.api.put(limit, {"pattern": "^crowded$", "definition": {"max-length": 1, "overflow": "reject-publish"}})
+
+    def await_return(queue):
+        kit.wait_for("the link has returned most messages", lambda: ready(both.rabbit, queue) > 1000, NOTICE_S)
+
+    for queue in ("bulky", "crowded"):
+        with both.warren.connected() as new:
+            with both.rabbit.connected() as old, both.rabbit.connected() as publishing:
+                stall(old, queue)
+                stall(new, queue)
+                kit.wait_for("the link holds the queue", lambda queue=queue: state_of(both, queue).get("to") == "warren", NOTICE_S)
+                if queue == "crowded":
+                    old.call(1, "basic.cancel", consumer_tag=queue)
+                announce(publishing, "", queue, bodies)
+                await_return(queue)
+                assert state_of(both, queue).get("to") == "warren"
+            if queue == "crowded":
+                both.warren.api.delete(limit)
+            works_off(new, bodies)
+        await_deleted(both, queue)
+
+
+def leaving_a_queue_is_no_failure(both):
+    """The link returns what it has taken if Warren's copy gets no consumer. A backoff would keep it from holding the queue again."""
+    queue, bodies = "unread in Warren", kit.numbered(10)
+    with both.rabbit.connected() as old, both.warren.connected() as new:
+        stall(old, queue)
+        stall(new, queue)
+        await_kept(both, queue)
+        new.call(1, "basic.cancel", consumer_tag=queue)
+        kit.wait_for("only RabbitMQ has a reader", lambda: state_of(both, queue).get("readers") == "rabbitmq", NOTICE_S)
+        with both.rabbit.connected() as publishing:
+            announce(publishing, "", queue, bodies)
+        kit.wait_for("the link has left", lambda: ready(both.rabbit, queue) == len(bodies) - 1, NOTICE_S)
+        await_listing(both, queue)
+        assert not state_of(both, queue).get("problem")
+    await_deleted(both, queue)
+
+
+def the_outbox_follows_a_moved_queue(both):
+    """A full queue holds up the outbox until RabbitMQ has deleted the auto-delete queue for which the later messages are."""
+    queue, bodies = "overtaken", kit.numbered(10)
+
+    def subscribe(connection):
+        stall(connection, queue)
+        connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=queue)
+
+    with both.warren.connected() as new, both.rabbit.connected() as blocking:
+        kit.declare(blocking, "blocker", exclusive=True, arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+        with both.rabbit.connected() as old:
+            subscribe(old)
+            for name, sent in (("blocker", kit.numbered(1100)), (queue, bodies)):
+                with both.warren.connected() as publishing:
+                    announce(publishing, "", name, sent)
+            subscribe(new)
+        kit.wait_for("RabbitMQ's queue is gone", lambda: not both.rabbit.api.find(path_of("queues", "/", queue)), NOTICE_S)
+        assert ready(both.warren, f"{OWN}.outbox") >= len(bodies)
+        blocking.call(1, "queue.delete", queue="blocker")
+        works_off(new, bodies)
+    await_deleted(both, queue)
+
+
 def a_backlog_without_a_successor_is_deleted(both):
     with both.warren.connected() as connection, both.warren.connected() as publishing:
         stall(connection, "abandoned")
@@ -880,7 +946,7 @@ def test_too_many_subscribers_are_refused():
 
 
 @pytest.mark.long
-@pytest.mark.limit(600)
+@pytest.mark.limit(900)
 def test_rolling_moves_with_4_2():
     """An auto-delete queue moves without a loss, and new queues get their messages by name, while the link has nothing else to do"""
     with pair("4.2") as both:
@@ -889,6 +955,9 @@ def test_rolling_moves_with_4_2():
         an_auto_delete_queue_moves_by_a_rolling_deployment(both)
         a_backlog_outlives_a_consumer_in_warren(both)
         a_successor_inherits_a_backlog(both)
+        a_backlog_of_large_messages_is_held(both)
+        leaving_a_queue_is_no_failure(both)
+        the_outbox_follows_a_moved_queue(both)
         a_backlog_without_a_successor_is_deleted(both)
         a_publisher_declares_an_auto_delete_queue(both)
 

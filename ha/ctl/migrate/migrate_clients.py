@@ -58,8 +58,7 @@ def must_move_together(rabbit: Rabbit, warren: Broker, on_rabbitmq: dict[Key, It
                with_readers(key for key, queue in on_rabbitmq.items() if not queue.get("exclusive") and
                             (key in exclusive or (queue.get("arguments") or {}).get("x-single-active-consumer")))),
         *about(NOTE, "RabbitMQ's clients cannot send to these queues by name while only Warren has them, apart from replies, so move "
-                     "such senders first, or together with the client that creates the queue, or let them declare it if it is not "
-                     "exclusive", with_readers(uncopied)),
+                     "such senders first, or together with the client that creates the queue", with_readers(uncopied)),
         *about(NOTE, "these clients publish in vhosts whose default exchange is used; if they send by name to a temporary or new queue, "
                      "move them first, or together with the client that creates it", _senders_by_name(rabbit) if is_forward else ()),
         *about(NOTE, "replies from Warren to a new queue on RabbitMQ take some seconds, so give Celery's control and inspect commands, "

@@ -32,6 +32,7 @@ struct address {
     bool is_mandatory;
     bool uses_exchange; /* The exchange of migration_exchange_name() has to exist. */
     struct migration_name exchange;
+    struct migration_name proxy; /* for the caller, if the request's `dest` has no other storage */
     struct buf headers, properties, packed, envelope;
 };
 

@@ -1,6 +1,7 @@
 /* Empties the queue in which Warren collects the messages for queues that it lacks (node/protocols/rules/publish.c).
  *
- * They go to RabbitMQ's default exchange with their routing keys, so the link need not know those queues. */
+ * They go to RabbitMQ's default exchange with their routing keys, so the link need not know those queues. If
+ * such a queue moves to Warren while its messages are waiting, they return through its proxy. */
 #include "base/mem.h"
 #include "node/formats/message/properties.h"
 #include "node/formats/message/table.h"
@@ -58,6 +59,26 @@ void migration_outbox_steer(struct migration *m)
     if (!f->is_wanted && m->now_ms >= f->retry_ms) flow_start(f, FLOW_UNLIMITED);
 }
 
+/* Returns NULL unless Warren has a temporary queue of this name, which it lacked when the message was published. */
+static struct known_queue *find_successor(const struct migration *m, struct slice name)
+{
+    struct known_queue *q = map_str_get(&m->catalog.queues, name);
+    return q && q->at[MIGRATION_WARREN].presence == PRESENCE_TEMPORARY ? q : NULL;
+}
+
+/* The consumers have moved to Warren, and RabbitMQ's copy is gone or about to go. */
+static bool is_replaced_by_proxy(const struct known_queue *q)
+{
+    const struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
+    bool is_gone = s->presence == PRESENCE_ABSENT || (s->proxy.exists && !queue_is_present(s));
+    return (q->handover.needs_proxy || is_gone) && (s->proxy.exists || !q->problem);
+}
+
+static bool awaits_first_listing(const struct migration *m)
+{
+    return m->definition.management_uri && !m->catalog.listings[MIGRATION_RABBITMQ].number && !m->listing_error[0];
+}
+
 enum lane_address_result migration_outbox_address(struct flow *f, const struct message_origin *delivered,
                                                   uint64_t arrived_ms, struct address *address)
 {
@@ -70,6 +91,12 @@ enum lane_address_result migration_outbox_address(struct flow *f, const struct m
     /* A client can bind the outbox or send to it, and must not reach the link's queues on RabbitMQ in that way. */
     if (delivered->exchange.size || !migration_may_forward(queue)) return LANE_DISCARDED;
     if (amqp_properties_brief(delivered->properties, &brief)) return LANE_UNADDRESSABLE;
+    struct known_queue *moved = find_successor(from->queue->migration, queue);
+    if (moved && awaits_first_listing(moved->migration)) return LANE_ADDRESS_LATER;
+    if (moved && is_replaced_by_proxy(moved)) {
+        if (!proxy_require(&moved->at[MIGRATION_RABBITMQ])) return LANE_ADDRESS_LATER;
+        request.dest = migration_proxy_name(queue, &address->proxy);
+    }
     struct slice reply_to = delivered->envelope.size ? amqp10_form_reply_queue(brief.reply_to) : brief.reply_to;
     from->queue->reply_style = REPLY_STYLE_UNKNOWN; /* The last request was for another server. */
     if (!reply_prepare(from, reply_to, arrived_ms, &proxy, &request.reply_to)) return LANE_ADDRESS_LATER;
