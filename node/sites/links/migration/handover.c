@@ -26,7 +26,17 @@ static bool is_wanted(const struct known_queue *q)
 {
     const struct migration *m = q->migration;
     if (m->is_stopping || m->definition.drain_to == MIGRATION_RABBITMQ) return false;
-    return queue_has_consumers(q, MIGRATION_WARREN) || m->now_ms < q->handover.since_ms + MIGRATION_FIRST_CONSUMER_MS;
+    uint64_t expected_ms = u64_max(q->handover.since_ms, q->handover.awaited_ms);
+    return queue_has_consumers(q, MIGRATION_WARREN) || m->now_ms < expected_ms + MIGRATION_FIRST_CONSUMER_MS;
+}
+
+/* Clients get their replies in order, so an announced consumer can wait for other queues long after its own is held. */
+static void note_waiting_consumer(struct known_queue *q)
+{
+    const struct migration *m = q->migration;
+    bool is_waiting = q->consumer.index > m->progress.warren_index &&
+                      m->now_ms < q->consumer.since_ms + MIGRATION_BUSY_WAIT_MS;
+    if (is_waiting && is_attached(q)) q->handover.awaited_ms = m->now_ms;
 }
 
 static bool may_join(const struct known_queue *q)
@@ -144,6 +154,7 @@ void handover_steer(struct known_queue *q)
     struct handover *h = &q->handover;
     if (!h->since_ms) h->since_ms = q->migration->now_ms;
     reset_if_used(q);
+    note_waiting_consumer(q);
     if (s->flow && s->flow->is_polling && !should_poll(q)) flow_stop(s->flow);
     if (!is_wanted(q)) {
         if (s->flow) flow_stop(s->flow);

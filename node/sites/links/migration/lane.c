@@ -258,7 +258,7 @@ void flow_return(struct flow *f)
     if (!f->source_channel) return;
     uint16_t channel = f->source_channel->number;
     lane_steer_consumer(f);
-    bool is_replaced = f->must_stay && f->is_consuming && !f->must_replace;
+    bool is_replaced = f->must_stay && f->is_wanted && f->is_consuming && !f->must_replace;
     f->is_returning = !is_replaced;
     relay_return(&f->relay, source, channel);
     LIST_FOR(&f->waiting, link) client_nack(source, channel, LIST_ITEM(link, struct waiting_message, link)->tag, true);
@@ -410,7 +410,8 @@ static bool turn_flow(struct flow *f)
     }
     return_if_stuck(f);
     if (f->relay.halted && f->relay.resume_ms > l->now_ms) l->wake_ms = u64_min(l->wake_ms, f->relay.resume_ms);
-    bool is_settled = f->is_wanted == f->is_consuming && !f->must_replace;
+    bool must_end = f->is_consuming && (f->must_replace || f->reading.must_cancel);
+    bool is_settled = f->is_wanted == f->is_consuming && !must_end;
     if (is_settled && !flow_pending(f) && !reading_is_busy(f)) list_remove(&f->in_work);
     return has_channel;
 }

@@ -138,11 +138,17 @@ bool flow_may_consume(const struct flow *f)
            !client_is_blocked(l->dest.client);
 }
 
+/* RabbitMQ 4.3 can omit the consume-ok of a consumer that has been cancelled, and the channel would then never be free. */
+static bool may_cancel(const struct flow *f)
+{
+    return f->source_channel->starting != f->id;
+}
+
 void lane_steer_consumer(struct flow *f)
 {
     if (f->reading.link) return;
-    if (f->is_consuming && (!f->is_wanted || f->reading.must_cancel)) cancel(f);
-    if (!f->is_consuming) f->must_replace = false;
+    if (f->is_consuming && (!f->is_wanted || f->reading.must_cancel) && may_cancel(f)) cancel(f);
+    if (!f->is_consuming || !f->is_wanted) f->must_replace = false;
     if (f->must_replace && is_free(f->source_channel)) replace(f);
     if (!flow_may_consume(f) || !reading_prefetch(f)) return;
     struct source_channel *channel = choose_channel(f);

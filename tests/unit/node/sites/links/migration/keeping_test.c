@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
+#include "node/sites/links/migration/lane_internal.h"
 #include "node/sites/links/migration/migration_internal.h"
 
 enum { START_MS = 1000, OUTAGE_MS = 30 * 60 * 1000, KEPT_MAX = 10000 };
@@ -136,6 +137,39 @@ static void a_consumer_waits_through_a_short_backoff(void **state)
     assert_false(handover_awaits_hold(q));
 }
 
+/* RabbitMQ 4.3 would never answer the basic.consume. A cancel would also need the client, which this lane lacks. */
+static void a_cancel_waits_for_the_consume_ok(void **state)
+{
+    (void)state;
+    struct lane lane = {0};
+    struct source_channel channel = {.requests = 1, .starting = 7};
+    struct flow stopped = {.lane = &lane, .id = 7, .source_channel = &channel, .is_consuming = true, .steady_at = 1};
+    lane_steer_consumer(&stopped);
+    assert_true(stopped.is_consuming);
+    assert_false(channel.has_cancelled);
+}
+
+static void the_hold_lasts_while_a_consumer_waits(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *q = add_to_warren(m, 7);
+    struct flow holding = {.lane = m->lanes, .is_wanted = true, .is_consuming = true};
+    list_init(&holding.in_work);
+    list_init(&m->lanes[0].work);
+    add_to_rabbitmq(q, 1);
+    m->definition.drain_to = MIGRATION_NEITHER;
+    q->at[MIGRATION_WARREN].is_counting = true;
+    q->at[MIGRATION_RABBITMQ].flow = &holding;
+    migration_list_consumer(m, q->name, 5);
+    m->now_ms += 2 * MIGRATION_FIRST_CONSUMER_MS;
+    handover_steer(q);
+    assert_true(holding.is_wanted);
+    m->progress.warren_index = 5;
+    m->now_ms += MIGRATION_FIRST_CONSUMER_MS;
+    handover_steer(q);
+    assert_false(holding.is_wanted);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -144,6 +178,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(keeping_and_lingering_end_in_a_long_outage, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_number_of_kept_queues_is_limited, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_consumer_waits_through_a_short_backoff, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_cancel_waits_for_the_consume_ok, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_hold_lasts_while_a_consumer_waits, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
