@@ -67,7 +67,7 @@ void migration_note_consumer(struct topology *t, uint64_t index, const struct to
 uint64_t migration_consumer_index(const struct topology *t, uint64_t queue);
 
 /* A link can keep auto-delete queues beyond their last consumer. It saves their IDs in a state parameter, as a JSON string
- * with a space before and after each. While that list exists, the vhost's other such queues linger if they have messages,
+ * with a space before and after each. While that list exists, the vhost's other such queues linger,
  * until the list has their negated ID. All that ends with the migration's vhost at the latest. */
 #define MIGRATION_KEPT_PREFIX "kept "
 /* Returns the name of that parameter. The result borrows `name`. */

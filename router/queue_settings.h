@@ -26,7 +26,7 @@ enum queue_rule {
     RULE_ONLY_FAILURES_COUNT = 4,       /* basic.nack does not raise the delivery count. */
     RULE_JMS_FAILURES = 8,              /* The default of dead_letter_queue.h applies; from feature level 14 on. */
     /* These two are for auto-delete queues during a migration (router/migration.h); from feature level 14 on. */
-    RULE_LINGERS = 16,  /* If it still has messages, it outlives its last consumer until it is released. */
+    RULE_LINGERS = 16,  /* It outlives its last consumer until it is released. */
     RULE_RELEASED = 32, /* The settings that add this rule release a queue that is lingering. */
     QUEUE_RULES = 63,
 };

@@ -140,13 +140,12 @@ static void now_unused(struct queue_machine *m, struct queue *q, uint64_t port, 
 
 bool queue_should_linger(const struct queue *q)
 {
-    return (q->settings.rules & RULE_LINGERS) && ends_with_consumers(q) && queue_messages(q);
+    return (q->settings.rules & RULE_LINGERS) && ends_with_consumers(q);
 }
 
 bool queue_is_lingering(const struct queue *q)
 {
-    return (q->settings.rules & RULE_LINGERS) && ends_with_consumers(q) && !q->consumer_count && !q->claimed &&
-           !q->unused_told;
+    return queue_should_linger(q) && !q->consumer_count && !q->claimed && !q->unused_told;
 }
 
 /* A release that was in force already is about an earlier consumer. */

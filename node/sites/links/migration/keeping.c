@@ -4,8 +4,8 @@
  * The list of kept queues is part of Warren's topology (router/migration.h), so a copy does not depend on the link's
  * connections or node. Warren deletes a queue that leaves the list if its last consumer has gone in the meantime.
  *
- * The link may not know of RabbitMQ's consumer yet when Warren's last one leaves. So a queue that is not kept lingers if it
- * has messages, until the link has looked at RabbitMQ again, and has kept or released it. */
+ * The link may not know of RabbitMQ's consumer yet when Warren's last one leaves. So a queue that is not kept lingers
+ * until the link has looked at RabbitMQ again, and has kept or released it. */
 #include "base/u64.h"
 #include "node/sites/links/migration/migration_internal.h"
 

@@ -211,13 +211,15 @@ static void leave_backlog(struct bench *b, uint8_t rules)
     assert_true(queue_machine_is_lingering(b->queues, 1));
 }
 
-static void an_empty_queue_does_not_linger(void **state)
+static void an_empty_queue_lingers_for_a_message_on_its_way(void **state)
 {
     struct bench *b = *state;
     machine_upgrade(b->queues, MACHINE_VERSION_1_1);
     configure(b, 1, auto_delete_with(RULE_LINGERS));
     attach(b, 1, 1, 1, 0);
     lose_port(b, 1);
+    assert_true(queue_machine_is_lingering(b->queues, 1));
+    configure(b, 1, auto_delete_with(RULE_LINGERS | RULE_RELEASED));
     assert_false(queue_machine_keeps_queue(b->queues, 1));
 }
 
@@ -516,7 +518,7 @@ int main(void)
         BENCH_TEST(an_auto_delete_queue_is_unused_after_its_last_consumer),
         BENCH_TEST(a_kept_queue_is_unused_once_it_is_released),
         BENCH_TEST(a_released_queue_waits_for_a_client_that_has_declared_it),
-        BENCH_TEST(an_empty_queue_does_not_linger),
+        BENCH_TEST(an_empty_queue_lingers_for_a_message_on_its_way),
         BENCH_TEST(a_backlog_lingers_until_a_new_release),
         BENCH_TEST(a_backlog_lingers_until_the_migration_ends),
         BENCH_TEST(a_backlog_lingers_for_half_an_hour_at_most),
