@@ -514,7 +514,7 @@ def a_backlog_of_large_messages_is_held(both):
             with both.rabbit.connected() as old, both.rabbit.connected() as publishing:
                 stall(old, queue)
                 stall(new, queue)
-                kit.wait_for("the link holds the queue", lambda queue=queue: state_of(both, queue).get("to") == "warren", NOTICE_S)
+                await_held(both, queue)
                 if queue == "crowded":
                     old.call(1, "basic.cancel", consumer_tag=queue)
                 announce(publishing, "", queue, bodies)
@@ -523,6 +523,37 @@ def a_backlog_of_large_messages_is_held(both):
             if queue == "crowded":
                 both.warren.api.delete(limit)
             works_off(new, bodies)
+        await_deleted(both, queue)
+
+
+def await_held(both, queue):
+    kit.wait_for("the link holds the queue", lambda: state_of(both, queue).get("to") == "warren", NOTICE_S)
+
+
+def a_cancelled_consumer_returns_its_messages(both):
+    """It shuts down gracefully, and is still busy when the link has left another queue, whose consumer was cancelled later."""
+    queues = busy, idle = "busy at its end", "idle at its end"
+    with both.warren.connected() as new:
+        with both.rabbit.connected() as old:
+            for connection in (old, new):
+                for queue in queues:
+                    stall(connection, queue)
+                    connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=queue)
+                if connection is old:
+                    with both.rabbit.connected() as publishing:
+                        announce(publishing, "amq.direct", busy, [b"prefetched"])
+                    assert old.poll(NOTICE_S * kit.busyness()).body == b"prefetched"
+            for queue in queues:
+                await_held(both, queue)
+                old.call(1, "basic.cancel", consumer_tag=queue)
+            kit.wait_for("the link has left", lambda: not both.rabbit.api.find(path_of("queues", "/", idle)), NOTICE_S)
+            for exchange in ("amq.direct", ""):
+                with both.rabbit.connected() as publishing:
+                    announce(publishing, exchange, busy, [b"through " + exchange.encode()])
+            works_off(new, [b"through amq.direct", b"through "])
+        works_off(new, [b"prefetched"])
+        kit.wait_for("RabbitMQ's queue is gone", lambda: not both.rabbit.api.find(path_of("queues", "/", busy)), NOTICE_S)
+    for queue in queues:
         await_deleted(both, queue)
 
 
@@ -956,6 +987,7 @@ def test_rolling_moves_with_4_2():
         a_backlog_outlives_a_consumer_in_warren(both)
         a_successor_inherits_a_backlog(both)
         a_backlog_of_large_messages_is_held(both)
+        a_cancelled_consumer_returns_its_messages(both)
         leaving_a_queue_is_no_failure(both)
         the_outbox_follows_a_moved_queue(both)
         a_backlog_without_a_successor_is_deleted(both)

@@ -76,6 +76,7 @@ struct handover {
     uint64_t held_ms;  /* when the link was last a consumer of RabbitMQ's queue */
     uint64_t limit;    /* While RabbitMQ's queue has other consumers, its flow moves only so many messages in all. */
 
+    uint64_t settled_ms; /* when the last listing began that showed no unacknowledged message in RabbitMQ's queue */
     uint64_t awaited_ms; /* when a new consumer in Warren was last waiting for its reply */
 };
 

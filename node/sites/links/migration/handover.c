@@ -4,6 +4,9 @@
  * consumer, and moves what it gets to Warren's queue. Once it is the only one, it binds the proxy, takes what the queue
  * had until then, and leaves. Staying would make the queue depend on the link's connection, which a proxy does not.
  *
+ * A consumer that shuts down gracefully cancels first, and returns its messages much later. So before the link leaves, it
+ * waits until RabbitMQ's statistics show no unacknowledged message. Meanwhile it skips what the proxy gets too.
+ *
  * The link joins only other consumers, so it deletes no queue that RabbitMQ would have kept. It polls a queue that has
  * none, as when only a publisher has declared it. keeping.c does the same job for Warren's copy. */
 #include "base/u64.h"
@@ -12,6 +15,8 @@
 enum {
     IN_FLIGHT_MS = 2000, /* until the link has the messages that were routed just before the proxy was bound */
     DELETION_MS = 10000, /* until RabbitMQ has deleted a queue that the link has left */
+    STATS_AGE_MS = 12000, /* of RabbitMQ's statistics, at most, with its default settings */
+    RETURNS_MS = 30 * 60 * 1000, /* for which the link waits for returns; RabbitMQ's default consumer timeout */
     RECOUNT_MS = 20,     /* at least, between two counts that look for room for another batch */
     SHORT_BACKOFF_MS = 2 * FLOW_BACKOFF_MIN_MS,
 };
@@ -77,7 +82,23 @@ static bool bind_proxy(struct known_queue *q)
     return has_binding && is_complete;
 }
 
-/* Messages arrive twice from the proxy's binding until the link leaves, so a backlog moves first. */
+/* The count must be newer than the statistics, or it could lack the returned messages. `finish` has checked for clients. */
+static bool awaits_returns(const struct known_queue *q)
+{
+    const struct migration *m = q->migration;
+    const struct handover *h = &q->handover;
+    if (m->definition.drain_to != MIGRATION_NEITHER || m->now_ms >= h->bound_ms + RETURNS_MS) return false;
+    return h->settled_ms < h->bound_ms + STATS_AGE_MS || q->at[MIGRATION_RABBITMQ].counted_ms <= h->settled_ms;
+}
+
+static void forget_proxy_binding(struct known_queue *q)
+{
+    struct flow *f = q->at[MIGRATION_RABBITMQ].flow;
+    q->handover.bound_ms = 0;
+    if (f) flow_skip_routed(f, false);
+}
+
+/* Messages arrive twice from the proxy's binding until the link skips them, so a backlog moves first. */
 static void leave_if_alone(struct known_queue *q)
 {
     struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
@@ -85,12 +106,16 @@ static void leave_if_alone(struct known_queue *q)
     bool is_empty = !q->direction.at[s->side].ready;
     h->needs_proxy |= is_empty && !queue_has_consumers(q, s->side);
     if (!h->needs_proxy || !bind_proxy(q)) {
-        h->bound_ms = 0;
+        forget_proxy_binding(q);
         return;
     }
     if (!h->bound_ms) h->bound_ms = q->migration->now_ms;
-    if (is_empty && s->counted_ms > h->bound_ms + IN_FLIGHT_MS) flow_stop(s->flow);
-    else if (!s->misses && q->migration->now_ms > h->bound_ms + IN_FLIGHT_MS) count_queue(s, true);
+    if (is_empty && s->counted_ms > h->bound_ms + IN_FLIGHT_MS) {
+        if (awaits_returns(q)) flow_skip_routed(s->flow, true);
+        else flow_stop(s->flow);
+    } else if (!s->misses && !s->flow->skipping && q->migration->now_ms > h->bound_ms + IN_FLIGHT_MS) {
+        count_queue(s, true);
+    }
 }
 
 /* A backlog is shared in batches, or RabbitMQ's consumers would be idle while one in Warren has all of it. */
@@ -129,9 +154,10 @@ static void reset_if_used(struct known_queue *q)
     struct handover *h = &q->handover;
     if (is_attached(q)) h->held_ms = q->migration->now_ms;
     bool is_declared = q->direction.at[s->side].ready && s->counted_ms > h->held_ms + DELETION_MS && !s->misses;
-    if (!is_declared && !(queue_has_consumers(q, s->side) && is_attached(q))) return;
+    bool is_consumed = queue_has_consumers(q, s->side) && (is_attached(q) || !is_wanted(q));
+    if (!is_declared && !is_consumed) return;
     h->needs_proxy = false;
-    h->bound_ms = 0;
+    forget_proxy_binding(q);
 }
 
 /* A queue that nobody reads is not counted, because that would renew its expiry. */

@@ -79,6 +79,16 @@ void flow_stay(struct flow *f)
     f->must_stay = true;
 }
 
+/* Deliveries to the present consumer may still be on their way, so skipping begins with another one. */
+void flow_skip_routed(struct flow *f, bool skips)
+{
+    if (skips == (f->skipping > 0)) return;
+    CHECK(!skips || (f->must_stay && f->is_wanted));
+    f->skipping = skips ? f->consumers + 1 : 0;
+    f->must_replace |= skips;
+    flow_schedule(f);
+}
+
 void flow_poll(struct flow *f)
 {
     CHECK(!f->is_consuming);
@@ -96,6 +106,7 @@ void flow_stop(struct flow *f)
 {
     if (!f->is_wanted) return;
     f->is_wanted = false;
+    f->skipping = 0;
     flow_schedule(f);
 }
 
@@ -221,6 +232,10 @@ void flow_deliver(struct flow *f, const struct client_event *e)
     const struct amqp_basic_deliver *from = &e->method->basic_deliver;
     struct message_origin delivered = {from->exchange, from->routing_key, e->properties};
     struct amqp10_form *form = &f->lane->reading.form;
+    if (f->skipping && f->consumers >= f->skipping && from->exchange.size && !from->redelivered) {
+        client_ack(f->lane->source.client, e->channel, from->delivery_tag, false);
+        return;
+    }
     if (reading_note_delivery(f, e)) amqp10_form_remove_counts(form, &delivered);
     if (f->lane->source.endpoint->uris->local) amqp10_form_read_warren(form, &delivered);
     else amqp10_form_read_headers(form, &delivered, e->body, e->blocks);

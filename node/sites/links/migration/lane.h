@@ -51,6 +51,7 @@ struct flow {
     uint16_t prefetch;  /* the most that it may use */
     uint64_t changes;   /* counts the starts and ends of its consumers */
     uint64_t consumers; /* counts the starts, and is part of the consumer tag */
+    uint64_t skipping;  /* the number of the first consumer to which flow_skip_routed() applies; or 0 */
     uint64_t steady_at; /* The source has seen the last change once its channel has had so many replies. */
 
     struct flow_reading reading;
@@ -134,6 +135,9 @@ void flow_start(struct flow *f, uint64_t quota);
 /* Starts a consumer that keeps an auto-delete queue alive. If its messages have to go back, a consumer with a smaller
  * prefetch takes its place without a gap. */
 void flow_stay(struct flow *f);
+/* Begins or ends a time in which a flow of flow_stay() acknowledges messages without moving them, if they were routed by
+ * an exchange other than the default one, and the source had not delivered them before. flow_stop() ends it too. */
+void flow_skip_routed(struct flow *f, bool skips);
 /* Lets it take messages with basic.get until the queue is empty. Unlike a consumer, that deletes no auto-delete queue. */
 void flow_poll(struct flow *f);
 /* Says that the source queue has ready messages. Call it before flow_start(). */

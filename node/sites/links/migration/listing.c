@@ -15,7 +15,7 @@ static const struct part {
     {"bindings", "source,destination,destination_type,routing_key,arguments"},
     {"queues", "name,type,consumers,exclusive,auto_delete,arguments,effective_policy_definition,message_stats.get,"
                "message_stats.get_no_ack,message_stats.get_empty,message_stats.deliver_no_ack,message_stats.ack,"
-               "exclusive_consumer_tag,state"},
+               "exclusive_consumer_tag,state,messages_unacknowledged"},
     {"connections", "protocol,client_properties.connection_name"},
 };
 
@@ -145,6 +145,9 @@ static void read_queue(struct catalog *c, const json_t *item, uint64_t now_ms)
     use->has_limits = has_limits(item);
     catalog_note_taken(s, json_get_u64(stats, "ack") + json_get_u64(stats, "get_no_ack") +
                               json_get_u64(stats, "deliver_no_ack"));
+    const json_t *unacknowledged = json_object_get(item, "messages_unacknowledged");
+    bool is_settled = json_is_integer(unacknowledged) && !json_integer_value(unacknowledged);
+    if (is_settled) s->queue->handover.settled_ms = c->listings[MIGRATION_RABBITMQ].began_ms;
     s->has_exclusive_consumer = json_text(item, "exclusive_consumer_tag").size > 0;
     s->is_down = slice_is(json_text(item, "state"), "down") && slice_is(json_text(item, "type"), "classic");
     s->deliveries_max = deliveries_max(item);

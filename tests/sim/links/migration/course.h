@@ -91,6 +91,7 @@ const char *survey_backlog(const struct course *c, unsigned site);
 const char *survey_connections(const struct course *c);
 /* Returns the consumers of a queue, with those of the link. */
 uint64_t survey_consumers(const struct site *s, const char *queue);
+uint64_t survey_unacked(const struct site *s, const char *queue);
 /* Returns the messages of a queue, with the unacknowledged ones. */
 uint64_t survey_length(const struct site *s, const char *queue);
 /* Returns the newest topology that a running node of the site has, or NULL. */

@@ -88,6 +88,12 @@ static void describe_one_sided(json_t *item)
     if (use == ONE_SIDED_REJECTING) json_object_set_new(arguments, "x-overflow", json_string(overflow));
 }
 
+static void describe_auto_delete(json_t *item)
+{
+    const char *name = json_string_value(json_object_get(item, "name"));
+    json_set_u64(item, "messages_unacknowledged", survey_unacked(&api.course->run.sites[SITE_RABBITMQ], name));
+}
+
 static json_t *list_queues(const struct topology *t)
 {
     const struct course *c = api.course;
@@ -106,6 +112,7 @@ static json_t *list_queues(const struct topology *t)
                                  q->exclusive, "auto_delete", q->auto_delete, "arguments");
         for (unsigned queue = 0; queue < c->plan.queue_count; queue++)
             if (slice_is(q->name, c->plan.queues[queue].place.name)) describe_lasting(item, queue);
+        if (q->auto_delete) describe_auto_delete(item);
         if (slice_is(q->name, EXPIRING_QUEUE)) describe_expiring(item);
         if (slice_is(q->name, ONE_SIDED_QUEUE)) describe_one_sided(item);
         json_array_append_new(list, item);

@@ -93,6 +93,12 @@ uint64_t survey_consumers(const struct site *s, const char *queue)
     return stat_of(s, survey_topology(s), queue, &stat) ? stat.consumers : 0;
 }
 
+uint64_t survey_unacked(const struct site *s, const char *queue)
+{
+    struct queue_stat stat;
+    return stat_of(s, survey_topology(s), queue, &stat) ? stat.unacked : 0;
+}
+
 uint64_t survey_length(const struct site *s, const char *queue)
 {
     struct queue_stat stat;

@@ -170,6 +170,20 @@ static void the_hold_lasts_while_a_consumer_waits(void **state)
     assert_false(holding.is_wanted);
 }
 
+/* The proxy would otherwise stay bound beside the queue, and its consumer would get every message twice. */
+static void a_consumer_that_moves_back_ends_the_handover(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *q = add_to_warren(m, 7);
+    m->definition.drain_to = MIGRATION_NEITHER;
+    q->at[MIGRATION_WARREN].is_counting = true;
+    q->handover = (struct handover){.since_ms = m->now_ms, .needs_proxy = true, .bound_ms = m->now_ms};
+    m->now_ms += MIGRATION_FIRST_CONSUMER_MS;
+    add_to_rabbitmq(q, 1);
+    handover_steer(q);
+    assert_false(q->handover.needs_proxy);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -180,6 +194,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_consumer_waits_through_a_short_backoff, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_cancel_waits_for_the_consume_ok, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_hold_lasts_while_a_consumer_waits, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_consumer_that_moves_back_ends_the_handover, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
