@@ -557,6 +557,22 @@ def a_cancelled_consumer_returns_its_messages(both):
         await_deleted(both, queue)
 
 
+def held_queues_share_no_channel(both):
+    """RabbitMQ closes the channel if it refuses a consumer, and would then delete another queue that only the link holds."""
+    def channels():
+        numbers = [one["channel_details"]["number"] for one in both.rabbit.api.get("/api/consumers")
+                   if one["queue"]["name"] in queues and one["consumer_tag"] not in queues and one["channel_details"]]
+        return len(numbers) == len(queues) and set(numbers)
+
+    queues = [f"held-{number}" for number in range(20)]
+    with both.rabbit.connected() as old, both.warren.connected() as new:
+        for connection, queue in itertools.product((old, new), queues):
+            stall(connection, queue)
+        assert len(kit.wait_for("the link holds all queues", channels, NOTICE_S)) == len(queues)
+    for queue in queues:
+        await_deleted(both, queue)
+
+
 def leaving_a_queue_is_no_failure(both):
     """The link returns what it has taken if Warren's copy gets no consumer. A backoff would keep it from holding the queue again."""
     queue, bodies = "unread in Warren", kit.numbered(10)
@@ -988,6 +1004,7 @@ def test_rolling_moves_with_4_2():
         a_successor_inherits_a_backlog(both)
         a_backlog_of_large_messages_is_held(both)
         a_cancelled_consumer_returns_its_messages(both)
+        held_queues_share_no_channel(both)
         leaving_a_queue_is_no_failure(both)
         the_outbox_follows_a_moved_queue(both)
         a_backlog_without_a_successor_is_deleted(both)

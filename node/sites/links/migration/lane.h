@@ -19,7 +19,8 @@
 #include "node/sites/links/migration/lane_reading.h"
 
 enum {
-    LANE_SOURCE_CHANNELS = 16,
+    LANE_SHARED_CHANNELS = 16,  /* The further ones at the source are for flow_stay(). */
+    LANE_SOURCE_CHANNELS = 128,
     LANE_DEST_CHANNELS = 32,
     FLOW_PREFETCH = 1000,
     FLOW_STUCK_MS = 5000,       /* without progress, until a flow's messages may be returned to the source */
@@ -78,6 +79,7 @@ struct source_channel {
     uint16_t number, prefetch;
     uint64_t requests, replies; /* Only one is outstanding, because RabbitMQ's consume-ok can be overtaken. */
     uint64_t starting;          /* the ID of the flow whose basic.consume or basic.get that is, or 0 */
+    uint64_t keeper;            /* the ID of the last flow that has got it for itself, or 0 */
     bool has_cancelled;         /* since the last request */
 };
 

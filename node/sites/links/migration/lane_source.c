@@ -39,14 +39,32 @@ static bool is_free(const struct source_channel *channel)
     return channel->replies == channel->requests;
 }
 
+/* The refusal of another flow's consumer would end this one, and so delete its queue. Returns NULL if all are taken. */
+static struct source_channel *reserve_channel(struct flow *f)
+{
+    struct lane *l = f->lane;
+    size_t count = u64_min(LANE_SOURCE_CHANNELS, client_channel_max(l->source.client));
+    for (size_t i = LANE_SHARED_CHANNELS; i < count; i++) {
+        struct source_channel *channel = &l->source_channels[i];
+        const struct flow *keeper = map_u64_get(&l->flows, channel->keeper);
+        bool is_taken = keeper && keeper != f && keeper->source_channel == channel && !flow_is_idle(keeper);
+        if (is_taken || !is_free(channel)) continue;
+        channel->keeper = f->id;
+        return channel;
+    }
+    return NULL;
+}
+
 /* A refused basic.consume closes its channel, and the messages of all flows there can then arrive twice. So the flows that
  * risk a refusal share the first channel: those that have failed or poll, and batches, which may meet an exclusive
  * consumer. */
 static struct source_channel *choose_channel(struct flow *f)
 {
     struct lane *l = f->lane;
-    size_t count = u64_min(LANE_SOURCE_CHANNELS, client_channel_max(l->source.client));
+    size_t count = u64_min(LANE_SHARED_CHANNELS, client_channel_max(l->source.client));
     if (flow_pending(f) || f->is_getting || !flow_is_steady(f)) return f->source_channel;
+    struct source_channel *own = f->must_stay ? reserve_channel(f) : NULL;
+    if (own) return own;
     if (count == 1 || f->backoff_ms || f->is_polling || f->quota != FLOW_UNLIMITED) return &l->source_channels[0];
     for (size_t i = 1; i < count; i++) {
         struct source_channel *channel = &l->source_channels[1 + l->next_source_channel++ % (count - 1)];
@@ -190,7 +208,8 @@ static void forget_channel(struct lane *l, struct source_channel *channel, struc
 
 void lane_forget_source(struct lane *l)
 {
-    for (size_t i = 0; i < LANE_SOURCE_CHANNELS; i++) forget_channel(l, &l->source_channels[i], slice_str(""));
+    for (size_t i = 0; i < LANE_SOURCE_CHANNELS; i++)
+        if (l->source_channels[i].requests) forget_channel(l, &l->source_channels[i], slice_str(""));
 }
 
 /* `f` is NULL if the message's flow is gone. */
