@@ -557,6 +557,24 @@ def a_cancelled_consumer_returns_its_messages(both):
         await_deleted(both, queue)
 
 
+def a_successor_inherits_bindings(both):
+    """Only RabbitMQ's copy has one of the bindings, as when a publisher has made it."""
+    queue, inherited = "heir", "bound by a publisher"
+    with both.warren.connected() as new:
+        with both.rabbit.connected() as old:
+            for connection, keys in ((old, [inherited, queue]), (new, [queue])):
+                stall(connection, queue)
+                for key in keys:
+                    connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=key)
+            await_held(both, queue)
+        kit.wait_for("RabbitMQ's queue is gone", lambda: not both.rabbit.api.find(path_of("queues", "/", queue)), NOTICE_S)
+        for side in (both.rabbit, both.warren):
+            with side.connected() as publishing:
+                announce(publishing, "amq.direct", inherited, [side.name.encode()])
+            works_off(new, [side.name.encode()])
+    await_deleted(both, queue)
+
+
 def held_queues_share_no_channel(both):
     """RabbitMQ closes the channel if it refuses a consumer, and would then delete another queue that only the link holds."""
     def channels():
@@ -1004,6 +1022,7 @@ def test_rolling_moves_with_4_2():
         a_successor_inherits_a_backlog(both)
         a_backlog_of_large_messages_is_held(both)
         a_cancelled_consumer_returns_its_messages(both)
+        a_successor_inherits_bindings(both)
         held_queues_share_no_channel(both)
         leaving_a_queue_is_no_failure(both)
         the_outbox_follows_a_moved_queue(both)

@@ -77,6 +77,7 @@ struct handover {
     uint64_t limit;    /* While RabbitMQ's queue has other consumers, its flow moves only so many messages in all. */
 
     uint64_t settled_ms; /* when the last listing began that showed no unacknowledged message in RabbitMQ's queue */
+    uint64_t alone_ms;   /* since when the link is known to be its only consumer; or 0 */
     uint64_t awaited_ms; /* when a new consumer in Warren was last waiting for its reply */
 };
 
@@ -180,6 +181,7 @@ struct known_binding {
     struct known_exchange *source;
     struct slice identity, exchange, key, arguments;
     bool is_for_replies; /* Its key is the proxy's name. It is listed wherever the queue is bound with its own name. */
+    bool is_inherited;   /* The link has given it to Warren's queue. */
     struct binding_side {
         struct known_binding *binding;
         enum migration_side side;

@@ -65,8 +65,26 @@ static void join(struct known_queue *q)
     const struct flow *f = s->flow;
     if (s->misses || (f && f->is_consuming) || !count_is_fresh(s, f ? f->failed_ms : 0)) return;
     if (!f) s->flow = flow_create(&q->migration->lanes[s->side], q->name, q->name, s);
-    q->handover.limit = 0;
+    q->handover.limit = q->handover.alone_ms = 0;
     flow_stay(s->flow);
+}
+
+/* A publisher or an earlier consumer may have made bindings that Warren's consumers do not repeat, and they would end with
+ * RabbitMQ's queue. Returns true once Warren's queue has got them. The last consumer can unbind before it leaves, so only
+ * a later listing counts. */
+static bool inherit_bindings(struct known_queue *q)
+{
+    const struct catalog *c = &q->migration->catalog;
+    bool is_complete = true;
+    LIST_FOR(&q->bindings, link) {
+        struct known_binding *b = LIST_ITEM(link, struct known_binding, in_queue);
+        const struct binding_side *s = &b->at[MIGRATION_RABBITMQ];
+        if (b->is_for_replies || s->first_hop || !catalog_lists(c, s->side, s->listed) || b->at[MIGRATION_WARREN].listed)
+            continue;
+        is_complete = false;
+        if (q->handover.alone_ms && s->listed_ms > q->handover.alone_ms) proxy_inherit_binding(b);
+    }
+    return is_complete;
 }
 
 /* Returns true once the proxy has all bindings of Warren's queue. Without any, it could not replace the queue. */
@@ -104,7 +122,9 @@ static void leave_if_alone(struct known_queue *q)
     struct queue_side *s = &q->at[MIGRATION_RABBITMQ];
     struct handover *h = &q->handover;
     bool is_empty = !q->direction.at[s->side].ready;
-    h->needs_proxy |= is_empty && !queue_has_consumers(q, s->side);
+    if (queue_has_consumers(q, s->side)) h->alone_ms = 0;
+    else if (!h->alone_ms) h->alone_ms = q->migration->now_ms;
+    h->needs_proxy = inherit_bindings(q) && (h->needs_proxy || (is_empty && h->alone_ms));
     if (!h->needs_proxy || !bind_proxy(q)) {
         forget_proxy_binding(q);
         return;

@@ -180,6 +180,8 @@ bool proxy_require(struct queue_side *s);
 void proxy_steer(struct queue_side *s);
 /* Gives a proxy the binding if it needs it, or takes it away. Returns true if there is nothing left to do. */
 bool proxy_steer_binding(struct binding_side *s);
+/* Gives Warren's queue a binding that only RabbitMQ's has, if that is possible now. */
+void proxy_inherit_binding(struct known_binding *b);
 /* Returns true if the exchange of migration_exchange_name() has been bound since `after_ms`, and otherwise sees to that. */
 bool proxy_require_exchange(struct known_queue *q, uint64_t after_ms);
 

@@ -330,6 +330,24 @@ bool proxy_steer_binding(struct binding_side *s)
     return false;
 }
 
+static void on_inherited(void *subject, const struct control_reply *reply)
+{
+    struct binding_side *s = subject;
+    s->binding->is_inherited = !reply->code;
+    finish(s->binding->queue, &s->proxy, s->proxy.exists, reply, "the link cannot give it a binding of RabbitMQ's copy");
+}
+
+/* The request counts as one about the proxy's binding, which it replaces. */
+void proxy_inherit_binding(struct known_binding *b)
+{
+    struct binding_side *s = &b->at[MIGRATION_WARREN];
+    if (b->is_inherited || !exchange_is_present(b->source, s->side) || !may_request(b->queue, &s->proxy)) return;
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_BIND);
+    m.queue_bind = (struct amqp_queue_bind){
+        .queue = b->queue->name, .exchange = b->exchange, .routing_key = b->key, .arguments = b->arguments};
+    s->proxy.is_busy = control_request(&b->queue->migration->controls[s->side], &m, true, on_inherited, s);
+}
+
 /* --- Exchanges --- */
 
 static void on_exchange_bound(void *subject, const struct control_reply *reply)

@@ -184,6 +184,26 @@ static void a_consumer_that_moves_back_ends_the_handover(void **state)
     assert_false(q->handover.needs_proxy);
 }
 
+/* Warren lacks the exchange, so its queue cannot inherit the binding. A binding that was deleted there holds up nothing. */
+static void a_binding_that_warren_lacks_prolongs_the_hold(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *q = add_to_warren(m, 7);
+    struct listed_binding binding = {slice_str("events"), q->name, slice_str("key"), slice_str("")};
+    struct flow holding = {.lane = m->lanes, .is_wanted = true, .is_consuming = true};
+    add_to_rabbitmq(q, 0);
+    catalog_add_binding(&m->catalog, MIGRATION_RABBITMQ, &binding);
+    m->definition.drain_to = MIGRATION_NEITHER;
+    q->at[MIGRATION_WARREN].is_counting = true;
+    q->at[MIGRATION_RABBITMQ].flow = &holding;
+    handover_steer(q);
+    assert_false(q->handover.needs_proxy);
+    catalog_add_binding(&m->catalog, MIGRATION_WARREN, &binding);
+    catalog_begin(&m->catalog, MIGRATION_WARREN, ++m->now_ms);
+    handover_steer(q);
+    assert_true(q->handover.needs_proxy);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -195,6 +215,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_cancel_waits_for_the_consume_ok, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_hold_lasts_while_a_consumer_waits, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_consumer_that_moves_back_ends_the_handover, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_binding_that_warren_lacks_prolongs_the_hold, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
