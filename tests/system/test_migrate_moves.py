@@ -9,6 +9,7 @@ import sys
 import pytest
 
 import kit
+from test_ctl import Tools
 from migrate_kit import announce, new_subscriber_hears, pair, path_of
 
 PROXY = "warren-migration.queue."
@@ -198,3 +199,49 @@ def test_with_3_10(tmp_path):
 def test_with_4_2(tmp_path):
     """The same with RabbitMQ 4.2"""
     moves("4.2", tmp_path)
+
+
+def subscribe(connection, queue, **options):
+    kit.declare(connection, queue, auto_delete=True, **options)
+    connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=queue)
+    connection.call(1, "basic.consume", queue=queue, no_ack=True)
+
+
+def bindings_outlive_the_link(both, source, target, command):
+    """A publisher has declared the source's copy of the queue, with bindings that the consumer does not repeat."""
+    queue, exchange, private = (f"{name} at {command}" for name in ("heir", "events", "private"))
+    both.migrate("start", *both.source)
+    with target.connected() as consumer, target.connected() as owner:
+        with source.connected() as publisher:
+            publisher.call(1, "exchange.declare", exchange=exchange, type="headers", auto_delete=True)
+            for name in (queue, private):
+                kit.declare(publisher, name, auto_delete=True)
+                publisher.call(1, "queue.bind", queue=name, exchange="amq.direct", routing_key="of the publisher")
+            publisher.call(1, "queue.bind", queue=queue, exchange=exchange, arguments={"x-match": "all", "size": 7})
+        subscribe(consumer, queue)
+        subscribe(owner, private, exclusive=True)
+        both.await_no_clients(source)
+        output, accepted = "", []
+        if target is both.rabbit:   # It runs without the plugin that has this exchange.
+            Tools(both.cluster).run("rabbitmq-plugins", "enable", "rabbitmq_event_exchange")
+            source.api.post(path_of("bindings", "/", "e", "amq.rabbitmq.event", "q", queue), {"routing_key": "nothing"})
+            output, accepted = both.migrate(command, fails=True), ["--accept", "unsupported"]
+            assert "RabbitMQ refuses these bindings of auto-delete queues" in output, output
+        output += both.migrate(command, *accepted)
+        both.assert_no_migration()
+        for through, key, size in ((exchange, "", 8), (exchange, "", 7), ("amq.direct", "of the publisher", 6)):
+            with target.connected() as publisher:
+                announce(publisher, through, key, [b"%d" % size], headers={"size": size})
+        assert [consumer.poll(NOTICE_S * kit.busyness()).body for _ in range(2)] == [b"7", b"6"]
+        assert f"copied these bindings of auto-delete queues to {target.name}" in output and private not in output, output
+    for name in (queue, private):
+        source.api.delete(path_of("queues", "/", name))
+
+
+@pytest.mark.long
+@pytest.mark.limit(600)
+def test_bindings_of_auto_delete_queues():
+    """Finish and rollback copy the bindings that only the source's copy of an auto-delete queue has, or refuse"""
+    with pair("4.2") as both:
+        bindings_outlive_the_link(both, both.rabbit, both.warren, "finish")
+        bindings_outlive_the_link(both, both.warren, both.rabbit, "rollback")

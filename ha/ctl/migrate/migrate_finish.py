@@ -5,7 +5,7 @@ import time
 
 from ..cli.outcome import TEMPORARY, Failure, Refused
 from ..client.api import path_of
-from . import migrate_changes, migrate_check, migrate_clients, migrate_held, migrate_limits, migrate_link
+from . import migrate_auto_delete, migrate_changes, migrate_check, migrate_clients, migrate_held, migrate_limits, migrate_link
 from .migrate_brokers import OUTBOX, OWN_NAME, Broker, Key, is_stream, is_temporary, key_of, length_of, named
 from .migrate_check import Plan
 from .migrate_findings import NOTE, Finding, about, refuse, risk
@@ -87,9 +87,16 @@ class Ending:
         is_accepted = migrate_changes.CONFLICTS in self.migration.accepted_kinds or not self.migration.is_forward
         return [] if is_accepted else migrate_changes.conflicts(plan.merge)
 
+    def _copy_auto_delete_bindings(self, plan: Plan) -> None:
+        """It must precede the drain, which restarts the link. RabbitMQ then deletes the queues that only the link holds."""
+        risks = migrate_auto_delete.copy_bindings(self.migration, plan)
+        refuse([finding for finding in risks if finding.kind not in self.migration.accepted_kinds], CONTINUES)
+        self.migration.add_notes([finding._replace(severity=NOTE) for finding in risks])
+
     def _drain_once(self, deadline: float) -> tuple[Plan, bool]:
         migration = self.migration
         earlier = migration.plan()
+        self._copy_auto_delete_bindings(earlier)
         migration.apply(earlier, drain=True, is_finishing=True)
         migration.wait(lambda: self._unmoved(earlier), deadline, ADVICE)
         holders = {key for key, queue in earlier.moved.items() if migration.is_forward and migrate_limits.may_hold_dead_letters(queue)}
@@ -106,6 +113,7 @@ class Ending:
         if plan.missing["queues"] or self.unaccepted_obstacles(plan) or self._unaccepted_conflicts(plan):
             return False
         migration.reconcile(plan, is_finishing=True)
+        self._copy_auto_delete_bindings(plan)
         migration.copy_streams(plan)
         # The link has emptied the outbox, and Warren has all queues by now, so later messages in it are for no queue.
         return not self._filled_proxies(OUTBOX if migration.is_forward else None) and \
