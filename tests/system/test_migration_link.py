@@ -558,20 +558,33 @@ def a_cancelled_consumer_returns_its_messages(both):
 
 
 def a_successor_inherits_bindings(both):
-    """Only RabbitMQ's copy has one of the bindings, as when a publisher has made it."""
-    queue, inherited = "heir", "bound by a publisher"
-    with both.warren.connected() as new:
-        with both.rabbit.connected() as old:
-            for connection, keys in ((old, [inherited, queue]), (new, [queue])):
-                stall(connection, queue)
-                for key in keys:
-                    connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=key)
-            await_held(both, queue)
-        kit.wait_for("RabbitMQ's queue is gone", lambda: not both.rabbit.api.find(path_of("queues", "/", queue)), NOTICE_S)
+    """Only the first copy has one of the bindings, as when a publisher has made it. The consumer moves to Warren and back."""
+    def subscribe(connection, *keys):
+        stall(connection, queue)
+        for key in keys:
+            connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=key)
+
+    def hears_both_brokers(connection):
         for side in (both.rabbit, both.warren):
+            bodies = [b"%d" % next(numbers)]
             with side.connected() as publishing:
-                announce(publishing, "amq.direct", inherited, [side.name.encode()])
-            works_off(new, [side.name.encode()])
+                announce(publishing, "amq.direct", inherited, bodies)
+            works_off(connection, bodies)
+
+    queue, inherited, numbers = "heir", "bound by a publisher", itertools.count()
+    with both.rabbit.connected() as returned:
+        with both.warren.connected() as new:
+            with both.rabbit.connected() as old:
+                subscribe(old, inherited, queue)
+                subscribe(new, queue)
+                await_held(both, queue)
+            kit.wait_for("RabbitMQ's queue is gone", lambda: not both.rabbit.api.find(path_of("queues", "/", queue)), NOTICE_S)
+            hears_both_brokers(new)
+            subscribe(returned, queue)
+            await_kept(both, queue)
+        kit.wait_for("only RabbitMQ has a reader", lambda: state_of(both, queue).get("readers") == "rabbitmq", NOTICE_S)
+        await_listing(both, queue)
+        hears_both_brokers(returned)
     await_deleted(both, queue)
 
 

@@ -69,6 +69,13 @@ static void join(struct known_queue *q)
     flow_stay(s->flow);
 }
 
+/* Returns true if Warren's queue has the binding, or has had it. An earlier queue of the same name does not count. */
+static bool was_bound_in_warren(const struct known_binding *b)
+{
+    uint64_t listed = b->at[MIGRATION_WARREN].listed;
+    return listed && listed >= b->queue->at[MIGRATION_WARREN].first_listed;
+}
+
 /* A publisher or an earlier consumer may have made bindings that Warren's consumers do not repeat, and they would end with
  * RabbitMQ's queue. Returns true once Warren's queue has got them. The last consumer can unbind before it leaves, so only
  * a later listing counts. */
@@ -79,8 +86,7 @@ static bool inherit_bindings(struct known_queue *q)
     LIST_FOR(&q->bindings, link) {
         struct known_binding *b = LIST_ITEM(link, struct known_binding, in_queue);
         const struct binding_side *s = &b->at[MIGRATION_RABBITMQ];
-        if (b->is_for_replies || s->first_hop || !catalog_lists(c, s->side, s->listed) || b->at[MIGRATION_WARREN].listed)
-            continue;
+        if (b->is_for_replies || s->first_hop || !catalog_lists(c, s->side, s->listed) || was_bound_in_warren(b)) continue;
         is_complete = false;
         if (q->handover.alone_ms && s->listed_ms > q->handover.alone_ms) proxy_inherit_binding(b);
     }

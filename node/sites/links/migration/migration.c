@@ -193,7 +193,8 @@ void migration_list_queue(struct migration *m, struct slice name, uint64_t id, e
     if (presence == PRESENCE_TEMPORARY && is_mqtt && q && q->at[MIGRATION_RABBITMQ].presence == PRESENCE_LASTING)
         presence = PRESENCE_LASTING;
     struct queue_side *s = catalog_add_queue(&m->catalog, MIGRATION_WARREN, name, presence);
-    if (s) s->is_auto_delete = presence == PRESENCE_TEMPORARY && !is_exclusive && !is_mqtt;
+    bool is_private = is_exclusive || is_mqtt || split_begins(name, TOPOLOGY_MQTT_SHARE_PREFIX);
+    if (s) s->is_auto_delete = presence == PRESENCE_TEMPORARY && !is_private;
     if (!s || s->queue->id == id) return;
     s->queue->keeping = (struct keeping){s->queue->keeping.read_ms, s->queue->keeping.unread_ms};
     bool is_first = !s->queue->id;

@@ -267,6 +267,13 @@ static bool needs_messages_from(const struct queue_side *real, const struct queu
     return q->direction.home == real->side || direction_has_reader(&q->direction, real->side, m->now_ms);
 }
 
+/* An auto-delete queue that moves back is a new one, and lacks the bindings that its consumers do not repeat. The proxy has
+ * had those since the earlier queue ended, whereas it is not bound when an application removes a binding. */
+static bool may_be_of_earlier_queue(const struct binding_side *s)
+{
+    return queue_is_shared(s->binding->queue) && (s->proxy.exists || s->binding->is_inherited);
+}
+
 static bool is_needed(const struct binding_side *s)
 {
     const struct known_binding *b = s->binding;
@@ -284,7 +291,8 @@ static bool is_needed(const struct binding_side *s)
     /* A proxy that is bound already stays so, because its binding behind that hop may not exist yet. */
     if (!s->proxy.exists && catalog_has_first_hop(c, s)) return false;
     bool is_moving = s->side == MIGRATION_RABBITMQ && bridging_is_moving(b);
-    return needs_messages_from(real, &b->queue->at[s->side], s->listed && !is_moving && !replaces_queue);
+    bool was_removed = s->listed && !is_moving && !replaces_queue && !may_be_of_earlier_queue(s);
+    return needs_messages_from(real, &b->queue->at[s->side], was_removed);
 }
 
 static void on_bound(void *subject, const struct control_reply *reply)
@@ -337,11 +345,12 @@ static void on_inherited(void *subject, const struct control_reply *reply)
     finish(s->binding->queue, &s->proxy, s->proxy.exists, reply, "the link cannot give it a binding of RabbitMQ's copy");
 }
 
-/* The request counts as one about the proxy's binding, which it replaces. */
+/* The request counts as one about the proxy's binding, which it replaces. Only a later listing shows its result. */
 void proxy_inherit_binding(struct known_binding *b)
 {
     struct binding_side *s = &b->at[MIGRATION_WARREN];
-    if (b->is_inherited || !exchange_is_present(b->source, s->side) || !may_request(b->queue, &s->proxy)) return;
+    bool awaits_listing = s->proxy.known_ms >= b->queue->migration->catalog.listings[s->side].began_ms;
+    if (awaits_listing || !exchange_is_present(b->source, s->side) || !may_request(b->queue, &s->proxy)) return;
     struct amqp_method m = amqp_method_of(AMQP_QUEUE_BIND);
     m.queue_bind = (struct amqp_queue_bind){
         .queue = b->queue->name, .exchange = b->exchange, .routing_key = b->key, .arguments = b->arguments};
