@@ -916,6 +916,14 @@ def clients_work_without_rabbitmq(warren):
     assert not warren.api.get(outbox).get("policy")
 
 
+def a_new_auto_delete_queue_ends_without_rabbitmq(warren):
+    """It would keep filling, and a service can leave one with each restart."""
+    with warren.connected() as connection:
+        bind_new(connection, "of one process", auto_delete=True)
+        connection.call(1, "basic.consume", queue="of one process")
+    kit.wait_for("the queue is gone", lambda: not warren.api.find(path_of("queues", "/", "of one process")), NOTICE_S)
+
+
 def the_outbox_takes_no_message_for_a_duplicate(warren):
     """A producer can send one number to several queues."""
     before = ready(warren, f"{OWN}.outbox")
@@ -1048,6 +1056,7 @@ def test_expiring_queue_outlives_an_outage():
     """A link that cannot reach RabbitMQ keeps Warren's copy of an expiring queue, which may be in use there, and stops no client"""
     with link_without_rabbitmq() as both:
         clients_work_without_rabbitmq(both.warren)
+        a_new_auto_delete_queue_ends_without_rabbitmq(both.warren)
         the_outbox_takes_no_message_for_a_duplicate(both.warren)
         the_outbox_takes_a_burst(both.warren)
         only_administrators_read_the_links_queues(both.warren)

@@ -11,6 +11,7 @@
 
 enum {
     KEPT_OUTAGE_MS = 30 * 60 * 1000, /* for which a queue is kept while the link cannot count RabbitMQ's copy */
+    UNSHARED_LINGER_MS = 5 * 60 * 1000, /* without a listing, for a queue that RabbitMQ is not known to have */
     KEPT_QUEUES_MAX = 10000,         /* Their IDs must fit into one parameter. */
     RELEASED_QUEUES_MAX = 2000,      /* in one list; the others follow in the next */
 };
@@ -57,12 +58,26 @@ static bool check_rabbitmq(struct known_queue *q)
     return false;
 }
 
+/* A link finds all queues in its first listing of Warren, which says nothing about their age. */
+static bool is_newer_than_outage(const struct known_queue *q)
+{
+    const struct migration *m = q->migration;
+    return m->listing_error[0] && q->at[MIGRATION_WARREN].first_listed > u64_max(m->outage_listing, 1);
+}
+
+/* A lingering queue keeps filling, and a service whose queues have unique names leaves one with each restart. */
+static uint64_t linger_max_ms(const struct known_queue *q)
+{
+    if (queue_is_shared(q)) return KEPT_OUTAGE_MS;
+    return is_newer_than_outage(q) ? 0 : UNSHARED_LINGER_MS;
+}
+
 static bool should_release(struct known_queue *q)
 {
     const struct migration *m = q->migration;
     const struct keeping *k = &q->keeping;
     if (!k->linger_ms || k->read_ms) return false;
-    return !m->definition.management_uri || m->now_ms >= k->linger_ms + KEPT_OUTAGE_MS || check_rabbitmq(q);
+    return !m->definition.management_uri || m->now_ms >= k->linger_ms + linger_max_ms(q) || check_rabbitmq(q);
 }
 
 static bool is_known_to_be_unread(const struct known_queue *q)

@@ -263,6 +263,7 @@ void migration_report_listing(struct migration *m, const struct slice replies[st
         lane_note_amqp10(&m->lanes[MIGRATION_RABBITMQ], now_ms);
     if (!error) m->check.listed_index = m->check.begun_index;
     if (!error) unbind_replaced_proxies(m);
+    if (error && !m->listing_error[0]) m->outage_listing = m->catalog.listings[MIGRATION_WARREN].number;
     migration_review_soon(m);
     snprintf(m->listing_error, sizeof m->listing_error, "%s", error ? error : "");
 }

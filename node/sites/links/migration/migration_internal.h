@@ -75,6 +75,7 @@ struct migration {
     bool is_new;         /* No node has saved its homes. */
     json_t *saved_homes; /* NULL: none */
     char listing_error[ERR_TEXT_SIZE];
+    uint64_t outage_listing; /* the number of Warren's last listing when that error began */
 };
 
 /* Returns true if the last attempt to list RabbitMQ has succeeded. */

@@ -9,7 +9,7 @@
 #include "node/sites/links/migration/lane_internal.h"
 #include "node/sites/links/migration/migration_internal.h"
 
-enum { START_MS = 1000, OUTAGE_MS = 30 * 60 * 1000, KEPT_MAX = 10000 };
+enum { START_MS = 1000, OUTAGE_MS = 30 * 60 * 1000, UNSHARED_MS = 5 * 60 * 1000, KEPT_MAX = 10000 };
 
 /* A link that has no connections. The tests enter its listings and counts. */
 static int set_up(void **state)
@@ -102,6 +102,36 @@ static void keeping_and_lingering_end_in_a_long_outage(void **state)
     assert_list(q, "\" \"");
     m->now_ms++;
     assert_list(q, "\" -7 \"");
+}
+
+static void fail_listing(struct migration *m)
+{
+    migration_report_listing(m, (struct slice[LISTING_PARTS]){0}, "connection refused", m->now_ms, m->now_ms);
+}
+
+static void a_queue_that_rabbitmq_lacked_lingers_for_less_time(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *q = add_to_warren(m, 7);
+    fail_listing(m);
+    migration_report_lingering(m, q->name, true, m->now_ms);
+    m->now_ms += UNSHARED_MS - 1;
+    assert_list(q, "\" \"");
+    m->now_ms++;
+    assert_list(q, "\" -7 \"");
+}
+
+static void a_queue_from_an_outage_lingers_only_if_rabbitmq_had_it(void **state)
+{
+    struct migration *m = *state;
+    fail_listing(m);
+    catalog_begin(&m->catalog, MIGRATION_WARREN, ++m->now_ms);
+    struct known_queue *q = add_to_warren(m, 7);
+    fail_listing(m);
+    migration_report_lingering(m, q->name, true, m->now_ms);
+    assert_list(q, "\" -7 \"");
+    add_to_rabbitmq(q, 0);
+    assert_list(q, "\" \"");
 }
 
 static void the_number_of_kept_queues_is_limited(void **state)
@@ -204,18 +234,39 @@ static void a_binding_that_warren_lacks_prolongs_the_hold(void **state)
     assert_true(q->handover.needs_proxy);
 }
 
+/* The queue has been in Warren before, and has ended there. RabbitMQ's copy has outlived it. */
+static void an_earlier_queue_in_warren_does_not_stand_for_a_binding(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *q = add_to_warren(m, 7);
+    struct listed_binding binding = {slice_str("events"), q->name, slice_str("key"), slice_str("")};
+    struct flow holding = {.lane = m->lanes, .is_wanted = true, .is_consuming = true};
+    add_to_rabbitmq(q, 0);
+    for (enum migration_side side = 0; side < MIGRATION_NEITHER; side++) catalog_add_binding(&m->catalog, side, &binding);
+    for (int i = 0; i < 2; i++) catalog_begin(&m->catalog, MIGRATION_WARREN, ++m->now_ms);
+    add_to_warren(m, 7);
+    m->definition.drain_to = MIGRATION_NEITHER;
+    q->at[MIGRATION_WARREN].is_counting = true;
+    q->at[MIGRATION_RABBITMQ].flow = &holding;
+    handover_steer(q);
+    assert_false(q->handover.needs_proxy);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_release_needs_a_later_listing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_release_of_a_shared_queue_needs_a_later_count, set_up, tear_down),
         cmocka_unit_test_setup_teardown(keeping_and_lingering_end_in_a_long_outage, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_queue_that_rabbitmq_lacked_lingers_for_less_time, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_queue_from_an_outage_lingers_only_if_rabbitmq_had_it, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_number_of_kept_queues_is_limited, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_consumer_waits_through_a_short_backoff, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_cancel_waits_for_the_consume_ok, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_hold_lasts_while_a_consumer_waits, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_consumer_that_moves_back_ends_the_handover, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_binding_that_warren_lacks_prolongs_the_hold, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_earlier_queue_in_warren_does_not_stand_for_a_binding, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
