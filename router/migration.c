@@ -120,19 +120,29 @@ const struct registry_item *migration_kept_list(const struct topology *t, struct
     return registry_find(t, REGISTRY_PARAMETER, own, slice_str(MIGRATION_STATE_COMPONENT), migration_kept_name(vhost, name));
 }
 
-static bool has_entry(const struct registry_item *list, const char *sign, uint64_t id)
+/* Each pass over a vhost's queues calls it for all of them, so it is a binary search. */
+enum migration_keeping migration_keeping_in(struct slice list, uint64_t id)
 {
-    char entry[24];
-    snprintf(entry, sizeof entry, " %s%llu ", sign, (unsigned long long)id);
-    return memmem(list->value.data, list->value.size, entry, strlen(entry)) != NULL;
+    size_t low = 0, high = list.size;
+    while (low < high) {
+        size_t begin = low + (high - low) / 2;
+        while (begin > low && list.data[begin - 1] != ' ') begin--;
+        struct slice rest = slice_of(list.data + begin, high - begin), entry = split_next(&rest, ' ');
+        size_t end = begin + entry.size;
+        bool is_released = split_prefix(&entry, "-");
+        uint64_t found;
+        bool is_id = split_decimal(entry, UINT64_MAX, &found); /* The first and the last entry are quotes. */
+        if (is_id && found == id) return is_released ? KEEPING_RELEASED : KEEPING_KEPT;
+        if (is_id ? found < id : !begin) low = end + 1;
+        else high = begin;
+    }
+    return KEEPING_LINGERS;
 }
 
 enum migration_keeping migration_keeping_of(const struct topology *t, const struct queue_record *queue)
 {
     const struct registry_item *list = migration_may_share(queue) ? migration_kept_list(t, queue->vhost) : NULL;
-    if (!list) return KEEPING_NONE;
-    if (has_entry(list, "", queue->id)) return KEEPING_KEPT;
-    return has_entry(list, "-", queue->id) ? KEEPING_RELEASED : KEEPING_LINGERS;
+    return list ? migration_keeping_in(list->value, queue->id) : KEEPING_NONE;
 }
 
 struct slice migration_check_name(struct slice vhost, char name[static TOPOLOGY_NAME_MAX])

@@ -67,7 +67,7 @@ void migration_note_consumer(struct topology *t, uint64_t index, const struct to
 uint64_t migration_consumer_index(const struct topology *t, uint64_t queue);
 
 /* A link can keep auto-delete queues beyond their last consumer. It saves their IDs in a state parameter, as a JSON string
- * with a space before and after each. While that list exists, the vhost's other such queues linger,
+ * in ascending order, with a space before and after each. While that list exists, the vhost's other such queues linger,
  * until the list has their negated ID. All that ends with the migration's vhost at the latest. */
 #define MIGRATION_KEPT_PREFIX "kept "
 /* Returns the name of that parameter. The result borrows `name`. */
@@ -78,6 +78,8 @@ bool migration_is_kept_list(const struct registry_item *item);
 const struct registry_item *migration_kept_list(const struct topology *t, struct slice vhost);
 
 enum migration_keeping { KEEPING_NONE, KEEPING_LINGERS, KEEPING_RELEASED, KEEPING_KEPT };
+/* Returns what the value of such a list means for the queue with this ID. */
+enum migration_keeping migration_keeping_in(struct slice list, uint64_t id);
 /* Returns what its vhost's list means for the queue. */
 enum migration_keeping migration_keeping_of(const struct topology *t, const struct queue_record *queue);
 

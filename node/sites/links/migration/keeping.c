@@ -6,6 +6,9 @@
  *
  * The link may not know of RabbitMQ's consumer yet when Warren's last one leaves. So a queue that is not kept lingers
  * until the link has looked at RabbitMQ again, and has kept or released it. */
+#include <stdlib.h>
+
+#include "base/mem.h"
 #include "base/u64.h"
 #include "node/sites/links/migration/migration_internal.h"
 
@@ -104,25 +107,45 @@ void keeping_steer(struct known_queue *q)
     k->is_released = should_release(q);
 }
 
+struct list_entry {
+    uint64_t id;
+    bool is_released;
+};
+
+static int compare_entries(const void *a, const void *b)
+{
+    return u64_compare(&((const struct list_entry *)a)->id, &((const struct list_entry *)b)->id);
+}
+
+static void put_list(struct buf *out, struct list_entry *entries, size_t count)
+{
+    qsort(entries, count, sizeof *entries, compare_entries);
+    buf_printf(out, "\" ");
+    for (size_t i = 0; i < count; i++)
+        buf_printf(out, "%s%llu ", entries[i].is_released ? "-" : "", (unsigned long long)entries[i].id);
+    buf_put_u8(out, '"');
+}
+
 bool migration_kept_queues(struct migration *m, struct buf *out)
 {
     size_t count = 0, released_count = 0;
     bool has_changed = m->lacks_kept_list && m->definition.management_uri; /* Queues linger once there is a list. */
-    buf_printf(out, "\" ");
+    struct list_entry *entries = mem_alloc((m->catalog.queues.count + 1) * sizeof *entries);
     LIST_FOR(&m->catalog.queue_list, link) {
         struct known_queue *q = LIST_ITEM(link, struct known_queue, link);
         const struct queue_side *s = &q->at[MIGRATION_WARREN];
         q->keeping.is_refused = q->keeping.read_ms && count == KEPT_QUEUES_MAX;
         if (!catalog_lists(&m->catalog, s->side, s->listed) || q->keeping.in_force == KEEPING_NONE) continue;
         bool is_kept = q->keeping.read_ms && !q->keeping.is_refused;
-        bool is_released = q->keeping.is_released && released_count < RELEASED_QUEUES_MAX;
-        if (is_kept || is_released) buf_printf(out, "%s%llu ", is_kept ? "" : "-", (unsigned long long)q->id);
+        bool is_released = !is_kept && q->keeping.is_released && released_count < RELEASED_QUEUES_MAX;
+        if (is_kept || is_released) entries[count + released_count] = (struct list_entry){q->id, is_released};
         count += is_kept;
         released_count += is_released;
         has_changed |= is_kept != (q->keeping.in_force == KEEPING_KEPT) ||
                        is_released != (q->keeping.in_force == KEEPING_RELEASED);
     }
-    buf_put_u8(out, '"');
+    if (has_changed) put_list(out, entries, count + released_count);
+    mem_free(entries);
     return has_changed;
 }
 

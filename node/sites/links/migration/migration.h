@@ -84,8 +84,8 @@ void migration_report_listing(struct migration *m, const struct slice replies[st
 
 /* Appends the homes of the queues (direction.h) as canonical JSON. Returns false while they are not known yet. */
 bool migration_homes(const struct migration *m, struct buf *out);
-/* Appends the list of the auto-delete queues that Warren is to keep or release (router/migration.h). Returns true if it differs from
- * Warren's last listing, and so has to be saved. */
+/* Appends the list of the auto-delete queues that Warren is to keep or release (router/migration.h), and returns true, if it
+ * differs from Warren's last listing and so has to be saved. */
 bool migration_kept_queues(struct migration *m, struct buf *out);
 /* Returns up to where clients need not wait for their bindings. */
 struct migration_progress migration_progress(const struct migration *m);

@@ -56,6 +56,7 @@ static void assert_list(struct known_queue *q, const char *expected)
 {
     struct buf list = {0};
     keeping_steer(q);
+    q->migration->lacks_kept_list = true; /* The list is written only if it has changed. */
     migration_kept_queues(q->migration, &list);
     buf_put_u8(&list, 0);
     assert_string_equal((const char *)list.data, expected);
@@ -151,6 +152,31 @@ static void the_number_of_kept_queues_is_limited(void **state)
     assert_false(previous->keeping.is_refused);
     assert_true(last->keeping.is_refused);
     buf_close(&list);
+}
+
+/* The link finds the queues in any order. Of three IDs, one is kept, one is released, and one is not in the list. */
+static void each_queue_is_found_in_the_list(void **state)
+{
+    static const enum migration_keeping expected[] = {KEEPING_KEPT, KEEPING_RELEASED, KEEPING_LINGERS};
+    enum { IDS = 211, STEP = 37 };
+    struct migration *m = *state;
+    bool is_known[IDS] = {0};
+    struct buf list = {0};
+    m->lacks_kept_list = true;
+    for (unsigned added = STEP; added; added = (added + STEP) % IDS) {
+        buf_clear(&list);
+        migration_kept_queues(m, &list);
+        for (unsigned id = 0; id < IDS; id++)
+            assert_int_equal(migration_keeping_in(buf_slice(&list), id), is_known[id] ? expected[id % 3] : KEEPING_LINGERS);
+        struct keeping *k = &add_to_warren(m, added)->keeping;
+        k->read_ms = expected[added % 3] == KEEPING_KEPT;
+        k->is_released = expected[added % 3] == KEEPING_RELEASED;
+        is_known[added] = true;
+    }
+    buf_close(&list);
+    static const char *const damaged[] = {"", " ", "   ", "-", "\"\"", "{}", "\" 9 x  - 1 \"", "\" 99999999999999999999999 \""};
+    for (size_t i = 0; i < sizeof damaged / sizeof damaged[0]; i++)
+        assert_int_equal(migration_keeping_in(slice_str(damaged[i]), 7), KEEPING_LINGERS);
 }
 
 static void a_consumer_waits_through_a_short_backoff(void **state)
@@ -261,6 +287,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_queue_that_rabbitmq_lacked_lingers_for_less_time, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_queue_from_an_outage_lingers_only_if_rabbitmq_had_it, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_number_of_kept_queues_is_limited, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(each_queue_is_found_in_the_list, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_consumer_waits_through_a_short_backoff, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_cancel_waits_for_the_consume_ok, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_hold_lasts_while_a_consumer_waits, set_up, tear_down),
