@@ -1051,6 +1051,46 @@ def test_rolling_moves_with_4_2():
         a_publisher_declares_an_auto_delete_queue(both)
 
 
+def a_backlog_keeps_its_order(both, queue, bodies):
+    """The consumer takes one message at a time, so it makes room while the link is publishing."""
+    with both.rabbit.connected() as connection:
+        connection.call(1, "basic.qos", prefetch_count=1)
+        connection.call(1, "basic.consume", queue=queue)
+        for body in bodies:
+            event = connection.poll(NOTICE_S * kit.busyness())
+            assert event and event.body == body, (queue, body[:10], event and event.body[:10])
+            connection.send(1, "basic.ack", delivery_tag=event.fields["delivery_tag"])
+            connection.flush()
+
+
+@pytest.mark.extended
+@pytest.mark.limit(300)
+def test_full_queues_keep_the_order():
+    """A backlog arrives in order in a queue of RabbitMQ that rejects publishes, whichever limit it has and whichever way leads to it"""
+    small = kit.numbered(600)
+    mixed = [body.ljust(10 if at % 2 else 3000) for at, body in enumerate(small)]     # A small one fits where a large one does not.
+    rejecting = {"x-overflow": "reject-publish"}
+    by_bytes = {**rejecting, "x-max-length-bytes": 10000}
+    pairs = {"short": ({**rejecting, "x-max-length": 3}, small), "counted": ({**rejecting, "x-max-length": 150}, small),
+             "quorum": ({**rejecting, **QUORUM, "x-max-length": 3}, small[:200]), "bytes": (by_bytes, mixed[:200]),
+             "counted bytes": ({**rejecting, "x-max-length-bytes": 300000}, mixed),
+             "dead-lettering": ({**by_bytes, "x-overflow": "reject-publish-dlx"}, mixed[:40])}
+    backlogs = {queue: bodies for queue, (_, bodies) in pairs.items()} | {"proxy": mixed[:200], "outbox": mixed[:200]}
+    with pair() as both, both.rabbit.connected() as on_rabbitmq, both.warren.connected() as in_warren:
+        for queue, (arguments, bodies) in pairs.items():
+            kit.declare(on_rabbitmq, queue, arguments=arguments)
+            both.warren.fill(queue, bodies)
+        bind_new(on_rabbitmq, "proxy", arguments=by_bytes)
+        kit.declare(on_rabbitmq, "outbox", arguments=by_bytes)
+        set_link(both)
+        await_proxy(both.warren, "proxy")
+        send(both.warren, "proxy", backlogs["proxy"], "amq.direct")
+        announce(in_warren, "", "outbox", backlogs["outbox"])
+        with concurrent.futures.ThreadPoolExecutor(len(backlogs)) as pool:
+            futures = [pool.submit(a_backlog_keeps_its_order, both, queue, bodies) for queue, bodies in backlogs.items()]
+        assert not [future.exception() for future in futures if future.exception()]
+
+
 @pytest.mark.extended
 def test_expiring_queue_outlives_an_outage():
     """A link that cannot reach RabbitMQ keeps Warren's copy of an expiring queue, which may be in use there, and stops no client"""

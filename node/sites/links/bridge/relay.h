@@ -72,6 +72,10 @@ struct relay {
 
     bool is_rationed; /* Only `ration` more messages may be published. Its owner sets both, and a refusal ends the ration. */
     uint64_t ration;
+    /* Each publish waits for the confirms of all earlier ones, except within relay_allow_pipelining(). Its owner sets this. */
+    bool is_stepwise;
+    uint64_t pipeline_messages, pipeline_bytes; /* what is left of that allowance, which a refusal ends */
+    uint64_t fitting_bytes; /* Its owner knows that a body of up to this size is not too large for the destination. */
 
     bool halted;         /* A publish was refused. Nothing is sent until `resume_ms`. */
     uint32_t backoff_ms; /* 0 unless the destination has accepted nothing since its last refusal */
@@ -130,6 +134,8 @@ void relay_return(const struct relay *r, struct client *source, uint16_t channel
 
 /* Publishes held messages, as far as the destination's connection and its refusals allow. */
 void relay_send(struct relay *r, struct client *dest, uint16_t channel, uint64_t now_ms);
+/* Lets a stepwise relay publish so much without waiting for confirms. The messages that are in flight count towards it. */
+void relay_allow_pipelining(struct relay *r, uint64_t messages, uint64_t bytes);
 /* Records basic.ack (`ok`) or basic.nack of the destination. */
 void relay_confirmed(struct relay *r, uint64_t number, bool multiple, bool ok, uint64_t now_ms);
 /* The destination has answered that it will not take the publish `number`, whatever it does with the others. */

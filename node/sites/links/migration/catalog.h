@@ -68,6 +68,16 @@ struct counted_room {
     uint64_t pause_ms, count_ms; /* between two counts, which is 0 if the last has shown room; and when it ends */
 };
 
+/* The state of pipelining.c for one flow. It outlives the flow, because a count can. */
+struct pipelining {
+    bool is_counting;
+    struct migration *migration;
+    uint64_t flow_id, accepted, accepted_bytes; /* of the flow and its relay at the request for the last count */
+    uint64_t counted_ms, count_ms;              /* when the last reply came, and when the next request may be made */
+    uint64_t singly_until;                      /* of the outbox: the place after its last message that may be refused */
+    uint64_t running_ms;                        /* when the link was last seen not to be stopping */
+};
+
 /* The state of handover.c. */
 struct handover {
     uint64_t since_ms; /* when both brokers first had the queue, or Warren last announced a consumer */
@@ -119,6 +129,7 @@ struct queue_side {
     uint64_t uses;       /* on Warren, as in struct migration_counts */
     uint64_t used_ms;    /* when those last changed */
     struct queue_limits limits; /* The catalog owns its names. */
+    uint64_t average_size;      /* on RabbitMQ: of its ready messages, by the last listing that had any */
 
     bool is_reported; /* The host keeps its counts current. Otherwise the link asks for them. */
     bool is_counting;
@@ -134,6 +145,7 @@ struct queue_side {
     struct flow *proxy_flow;
     struct proxy_pace pace;
     struct counted_room room;
+    struct pipelining pipelining[2]; /* for the other side's `flow` and `proxy_flow` */
     bool may_have_proxy; /* An earlier link may have declared one. */
 };
 
@@ -281,6 +293,12 @@ static inline bool queue_drops_head(const struct queue_limits *limits)
            (limits->length != QUEUE_LIMIT_NONE || limits->bytes != QUEUE_LIMIT_NONE);
 }
 
+static inline bool queue_rejects_when_full(const struct queue_limits *limits)
+{
+    return limits->is_known && limits->rejects &&
+           (limits->length != QUEUE_LIMIT_NONE || limits->bytes != QUEUE_LIMIT_NONE);
+}
+
 /* Returns true if the broker has the queue, and it is no stream. */
 static inline bool queue_is_present(const struct queue_side *s)
 {
@@ -292,6 +310,12 @@ static inline bool queue_is_pair(const struct known_queue *q)
 {
     return q->at[MIGRATION_RABBITMQ].presence == PRESENCE_LASTING &&
            q->at[MIGRATION_WARREN].presence == PRESENCE_LASTING;
+}
+
+/* Until RabbitMQ has listed a queue that both brokers have, Warren's copy tells its limits. */
+static inline const struct queue_limits *queue_assumed_limits(const struct queue_side *s)
+{
+    return !s->limits.is_known && queue_is_pair(s->queue) ? &queue_other_side(s)->limits : &s->limits;
 }
 
 /* Returns true if both brokers have an auto-delete queue of this name, as during a rolling move of its consumers. */

@@ -15,7 +15,7 @@ static const struct part {
     {"bindings", "source,destination,destination_type,routing_key,arguments"},
     {"queues", "name,type,consumers,exclusive,auto_delete,arguments,effective_policy_definition,message_stats.get,"
                "message_stats.get_no_ack,message_stats.get_empty,message_stats.deliver_no_ack,message_stats.ack,"
-               "exclusive_consumer_tag,state,messages_unacknowledged"},
+               "exclusive_consumer_tag,state,messages_unacknowledged,messages_ready,message_bytes_ready"},
     {"connections", "protocol,client_properties.connection_name"},
 };
 
@@ -156,6 +156,8 @@ static void read_queue(struct catalog *c, const json_t *item, uint64_t now_ms)
                         !json_object_get(json_object_get(item, "arguments"), "x-internal-purpose");
     struct queue_limits limits = limits_of(item);
     catalog_set_limits(c, s, &limits);
+    uint64_t ready = json_get_u64(item, "messages_ready");
+    if (ready) s->average_size = json_get_u64(item, "message_bytes_ready") / ready;
     uint64_t expires_ms = limit_of(item, "x-expires", INT64_MAX);
     catalog_set_expiry(s, expires_ms < INT64_MAX ? expires_ms : 0, now_ms);
     if (s->flow && s->flow->is_polling) s->gets = gets; /* They are the link's own. */

@@ -44,6 +44,7 @@ enum lane_address_result migration_address(struct flow *f, const struct message_
     bool is_redirected = !slice_equal(f->dest, from->queue->name); /* to the other broker's proxy */
     struct address_request request = {*delivered, f->source, f->dest, to->side,
                                       .is_temporary = to->was_temporary || is_redirected};
+    if (from->queue == &m->outbox) pipelining_note_outbox_message(f, delivered->routing_key);
     if (from->queue == &m->outbox) return migration_outbox_address(f, delivered, arrived_ms, address);
     if (f == from->queue->at[MIGRATION_RABBITMQ].flow && !handover_admits(from->queue)) return LANE_ADDRESS_LATER;
     if (amqp_properties_brief(delivered->properties, &brief)) return LANE_UNADDRESSABLE;

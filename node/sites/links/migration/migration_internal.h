@@ -191,11 +191,19 @@ bool proxy_require_exchange(struct known_queue *q, uint64_t after_ms);
 /* Returns true if the next message of the proxy at `s` may go to its queue now. Otherwise ask again in each turn. */
 bool proxy_admit(struct queue_side *s);
 
+/* --- pipelining.c --- */
+
+/* Decides whether a flow to RabbitMQ may publish without waiting for confirms, and makes the counts for that. */
+void pipelining_steer(struct flow *f);
+/* Call it before the outbox's flow gets a message for `queue`. */
+void pipelining_note_outbox_message(struct flow *f, struct slice queue);
+
 /* --- room.c --- */
 
 /* Decides whether the flow may publish only into counted room. Call it before the flow gets a message. */
 void room_prepare(struct flow *f);
-/* Makes the counts for such flows, and lets them publish. Call it before and after the step of the lanes. */
+/* Makes the counts for such flows, lets them publish, and calls pipelining_steer() for all flows to RabbitMQ. Call it
+ * before and after the step of the lanes. */
 void room_steer(struct migration *m);
 /* Returns true if the flow waits because its queue is full. */
 bool room_is_lacking(const struct flow *f);

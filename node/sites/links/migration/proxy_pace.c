@@ -12,11 +12,9 @@ enum {
     RECOUNT_MAX_MS = 250,
 };
 
-/* Until RabbitMQ has listed a queue that both brokers have, Warren's copy tells its limits. */
 static const struct queue_limits *limits_of(const struct queue_side *s)
 {
-    const struct queue_limits *real = &queue_other_side(s)->limits;
-    return !real->is_known && queue_is_pair(s->queue) ? &s->limits : real;
+    return queue_assumed_limits(queue_other_side(s));
 }
 
 /* No count has the bytes, so each message is taken to be as large as the largest one so far. */

@@ -10,16 +10,10 @@ static struct queue_side *dest_of(const struct flow *f)
     return queue_other_side(f->subject);
 }
 
-/* Until RabbitMQ has listed a queue that both brokers have, Warren's copy tells its limits. */
-static const struct queue_limits *limits_of(const struct queue_side *to)
-{
-    return !to->limits.is_known && queue_is_pair(to->queue) ? &queue_other_side(to)->limits : &to->limits;
-}
-
 void room_prepare(struct flow *f)
 {
     const struct queue_side *to = dest_of(f);
-    const struct queue_limits *limits = limits_of(to);
+    const struct queue_limits *limits = queue_assumed_limits(to);
     f->relay.is_rationed = to->side == MIGRATION_RABBITMQ && slice_equal(f->dest, to->queue->name) &&
                            limits->is_known && limits->dead_letters_refused && !to->is_locked && !expiry_is_awaited(to);
 }
@@ -30,7 +24,7 @@ static void on_counted(void *subject, const struct control_reply *reply)
 {
     struct queue_side *to = subject;
     struct counted_room *room = &to->room;
-    uint64_t length = u64_max(limits_of(to)->length, 1);
+    uint64_t length = u64_max(queue_assumed_limits(to)->length, 1);
     room->is_counting = false;
     if (reply->code == CONTROL_LOST) return;
     if (!room->follows_refusal) room->mark = UINT64_MAX;
@@ -66,7 +60,11 @@ static void steer(struct flow *f)
 
 void room_steer(struct migration *m)
 {
-    LIST_FOR(&m->lanes[MIGRATION_WARREN].work, link) steer(LIST_ITEM(link, struct flow, in_work));
+    LIST_FOR(&m->lanes[MIGRATION_WARREN].work, link) {
+        struct flow *f = LIST_ITEM(link, struct flow, in_work);
+        steer(f);
+        pipelining_steer(f);
+    }
 }
 
 bool room_is_lacking(const struct flow *f)

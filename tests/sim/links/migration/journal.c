@@ -112,7 +112,6 @@ void journal_ack(struct journal *j, struct sending *m, unsigned queue)
 void journal_cross(struct journal *j, struct sending *m, unsigned queue, unsigned site)
 {
     struct copy *c = &m->copies[queue];
-    c->is_repeated |= c->site == site;
     if (c->site == site) return;
     c->displaced += c->crossings && j->sent_ms[queue][c->site] + COUNT_AGE_MS >= c->crossed_ms &&
                     j->sent_ms[queue][c->site] != m->tracked->sent_ms;
@@ -211,8 +210,6 @@ static void check_order(struct journal *j, unsigned place)
         if (!earlier || before->connection != m->connection || earlier->number < r->number) continue;
         if (!was_steady(j, place, before->tracked->sent_ms, earlier->at_ms)) continue;
         if (is_of_first_seconds(j, place, before)) continue;
-        bool may_reject = place < QUEUES_MAX && j->plan->queues[place].place.max_length;
-        if (exception_if("rejected-message-overtaken", may_reject && before->copies[place].is_repeated)) continue;
         j->other = before;
         report(j, m, "overtook another, although nothing had failed and nobody had moved", place);
     }

@@ -21,7 +21,6 @@ struct sending {
     struct copy {
         bool is_due, is_owed; /* It may arrive in this queue; it must if it is confirmed. */
         bool is_acked;
-        bool is_repeated;         /* The link has sent it to the same broker twice in a row. */
         unsigned site, crossings; /* where the link has sent it last, and how often it has changed that */
         unsigned displaced;       /* of those crossings, the ones after a newer message had joined its queue */
         uint64_t crossed_ms;
