@@ -10,8 +10,8 @@ enum {
     PAGE_SLOW_MS = 250, /* A slow request stops counting, so a group that does not reply holds up no other. */
     PAGE_RETRY_MAX_MS = 8000,
     THROTTLED_BYTES_MIN = 32 << 10, /* of a reply */
-    THROTTLED_BYTES_PER_MS = 128 << 10,
-    THROTTLE_BURST_MS = 8, /* A reader that keeps up need not wait after a large batch. */
+    THROTTLED_BYTES_PER_MS = 64 << 10,
+    THROTTLE_BURST_MS = 16, /* A reader that keeps up need not wait after a large batch. */
     THROTTLE_WAIT_MAX_MS = 100,
     READER_PAUSE_MS = 1000, /* What was published during a longer pause is a backlog. */
 };

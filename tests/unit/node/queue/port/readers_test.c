@@ -376,8 +376,8 @@ static void large_reads_are_throttled_beside_small_messages(void **state)
 
     foreground_note(&foreground, b.broker.now_ms, 1);
     assert_int_equal(wait_after_read(&b, MIB), 0);
-    assert_int_equal(wait_after_read(&b, MIB), 8);
-    assert_int_equal(wait_after_read(&b, MIB / 2), 4);
+    assert_int_equal(wait_after_read(&b, MIB), 16);
+    assert_int_equal(wait_after_read(&b, MIB / 2), 8);
     assert_int_equal(wait_after_read(&b, 1000), 0);
     assert_int_equal(wait_after_read(&b, 16 * MIB), 100);
 
@@ -417,17 +417,17 @@ static void check_growth_is_exempt(uint64_t (*wait_after)(struct bench *b, uint6
     wait_for_request(&b);
     foreground_note(&foreground, b.broker.now_ms, 1);
     assert_int_equal(wait_after(&b, stream_end), 0);
-    assert_int_equal(wait_after(&b, stream_end), 8);
+    assert_int_equal(wait_after(&b, stream_end), 16);
     for (unsigned i = 0; i < 5; i++) assert_int_equal(wait_after(&b, stream_end += RANGE_OFFSETS), 0);
-    assert_int_equal(wait_after(&b, stream_end += RANGE_OFFSETS / 2), 4);
-    assert_int_equal(wait_after(&b, stream_end - 1), 8);
-    assert_int_equal(wait_after(&b, stream_end), 8);
+    assert_int_equal(wait_after(&b, stream_end += RANGE_OFFSETS / 2), 8);
+    assert_int_equal(wait_after(&b, stream_end - 1), 16);
+    assert_int_equal(wait_after(&b, stream_end), 16);
 
     b.broker.now_ms += 5000; /* What is published during a pause is a backlog. */
     foreground_note(&foreground, b.broker.now_ms, 1);
     wait_after(&b, stream_end *= 2);
     wait_after(&b, stream_end);
-    assert_int_equal(wait_after(&b, stream_end), 8);
+    assert_int_equal(wait_after(&b, stream_end), 16);
     end(&b);
 }
 
