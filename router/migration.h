@@ -20,6 +20,12 @@ static inline bool migration_is_link(const struct registry_item *parameter)
     return slice_is(parameter->vhost, MIGRATION_VHOST) && slice_is(parameter->name, MIGRATION_LINK_COMPONENT);
 }
 
+/* Returns true if any vhost may be being migrated. */
+static inline bool migration_is_running(const struct topology *t)
+{
+    return registry_count(t, REGISTRY_PARAMETER) && topology_has_vhost(t, slice_str(MIGRATION_VHOST));
+}
+
 /* Returns the vhost's history, or NULL unless it is being migrated. It is valid until the topology changes. */
 const struct queue_record *migration_history(const struct topology *t, struct slice vhost);
 

@@ -7,6 +7,7 @@
 /* The reasons that blocked connections get. A vhost that is far above its quota also loses the exceptions to the block. */
 #define VHOST_QUOTA_REACHED "the vhost has reached its storage quota"
 #define VHOST_QUOTA_FAR_ABOVE "the vhost is far above its storage quota"
+#define VHOST_QUOTA_OUTBOX "the migration's outbox is full" /* only for the connections that publish to it */
 
 /* Both take the reason for which publishers are blocked, which may be NULL. */
 static inline bool vhost_quota_is_far_above(const char *reason)
@@ -16,7 +17,8 @@ static inline bool vhost_quota_is_far_above(const char *reason)
 
 static inline bool vhost_quota_is_reason(const char *reason)
 {
-    return reason && (!strcmp(reason, VHOST_QUOTA_REACHED) || vhost_quota_is_far_above(reason));
+    return reason &&
+           (!strcmp(reason, VHOST_QUOTA_REACHED) || !strcmp(reason, VHOST_QUOTA_OUTBOX) || vhost_quota_is_far_above(reason));
 }
 
 #define VHOST_QUOTA_LIMIT "max-storage-bytes"

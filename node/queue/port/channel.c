@@ -258,7 +258,11 @@ static void charge_share(struct port *p, const struct publish *m, const struct p
 {
     enum { LOOKUP_FROM_BYTES = 256 };
     uint64_t bytes = m->content.body.size + m->content.properties.size;
-    if (p->broker->ports->quotas) quota_charge(p->channel->connection, share->queue_count, bytes);
+    if (p->broker->ports->quotas) {
+        quota_charge(p->channel->connection, share->queue_count, bytes);
+        if (share->queue_count && !m->content.exchange.size)
+            quota_charge_outbox(p->channel->connection, share->queues[0], bytes + QUEUED_INDEX_BYTES);
+    }
     if (share->queue_count > 1) p->admission.targets += share->queue_count - 1;
     if (share->queue_count < 2) p->admission.cost += QUEUED_INDEX_BYTES;
     else if (bytes < LOOKUP_FROM_BYTES) p->admission.cost += share->queue_count * (QUEUED_INDEX_BYTES + bytes);

@@ -177,6 +177,7 @@ struct broker_connection {
     uint64_t (*acked_bytes)(void *arg); /* See read_budget_watch(). It may be NULL. */
     bool may_free_keys;                 /* It has had a delivery with DELIVER_ACK_AT_ONCE. */
     bool is_over_quota;
+    bool has_filled_outbox, awaits_outbox; /* It has just published to a full outbox; and is blocked for that. */
     uint64_t quota_pause_ms;  /* See quota_charge(). */
     uint64_t read_clock;      /* The time that its throttled reads have used, in bytes (readers.c). */
     struct list watcher_link; /* ports.deletion_watchers */

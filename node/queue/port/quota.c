@@ -1,7 +1,9 @@
 #include "node/queue/port/quota.h"
 
 #include "node/queue/machine/usage.h"
+#include "node/queue/port/outbox_quota.h"
 #include "node/queue/port/port_internal.h"
+#include "router/migration.h"
 #include "router/policy.h"
 #include "router/vhost_quota.h"
 
@@ -18,7 +20,7 @@ enum {
 };
 
 struct vhost_usage {
-    struct buf name;
+    struct buf name; /* of the vhost, or from outbox_quota_name() */
     struct quota_usage usage;
     const char *reason, *logged_reason; /* for blocking its publishers; NULL: there is none */
     uint64_t log_at_ms;
@@ -39,6 +41,8 @@ struct quotas {
     struct map_str by_name; /* struct vhost_usage */
     struct list vhosts;
     size_t limited_count;         /* those of them that have a quota now */
+    bool is_migrating;            /* The outboxes have quotas too. */
+    bool has_outbox_sender;       /* A connection is about to be blocked. */
     struct group_report *reports; /* by group */
     uint64_t registry_version;
     uint64_t measure_at_ms, repeat_at_ms;
@@ -101,9 +105,16 @@ const char *quota_blocks_vhost(const struct broker *b, struct slice vhost)
     return v ? v->reason : NULL;
 }
 
+static struct vhost_usage *find_outbox(const struct broker *b, struct slice vhost)
+{
+    uint8_t name[OUTBOX_QUOTA_NAME_MAX];
+    return find_vhost(b, outbox_quota_name(vhost, name));
+}
+
 const char *quota_blocks_connection(const struct broker_connection *c)
 {
-    return c->is_over_quota ? quota_blocks_vhost(c->broker, buf_slice(&c->vhost)) : NULL;
+    if (c->is_over_quota) return quota_blocks_vhost(c->broker, buf_slice(&c->vhost));
+    return c->awaits_outbox ? VHOST_QUOTA_OUTBOX : NULL;
 }
 
 bool quota_queue_keeps_copies(const struct broker *b, uint64_t queue)
@@ -119,10 +130,9 @@ static void pause_until(struct broker_connection *c, uint64_t ms)
     if (c->session) session_pause_input(c->session, ms);
 }
 
-void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes)
+static void charge(struct broker_connection *c, struct vhost_usage *v, uint64_t bytes)
 {
     const struct quotas *q = c->broker->ports->quotas;
-    struct vhost_usage *v = q && q->limited_count ? map_str_get(&q->by_name, buf_slice(&c->vhost)) : NULL;
     uint64_t now_ms = c->broker->now_ms;
     if (!v || v->usage.limit_bytes < 0 || v->usage.is_reached) return;
     if (now_ms >= v->charged_ms + MEASURE_MS) {
@@ -130,11 +140,29 @@ void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes)
         v->charged[0] = 0;
         v->charged_ms = now_ms;
     }
-    v->charged[0] += (queues ? queues : 1) * bytes;
+    v->charged[0] += bytes;
     uint64_t limit = (uint64_t)v->usage.limit_bytes,
              left = limit > v->usage.used_bytes ? limit - v->usage.used_bytes : 0;
     if (v->charged[0] + v->charged[1] <= left / q->shard_count + BURST_BYTES) return;
     pause_until(c, now_ms + UNAPPLIED_MS);
+}
+
+void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes)
+{
+    const struct quotas *q = c->broker->ports->quotas;
+    if (q && q->limited_count) charge(c, map_str_get(&q->by_name, buf_slice(&c->vhost)), (queues ? queues : 1) * bytes);
+}
+
+/* The session is in the middle of this publish, so it is only paused here, and blocked in the shard's next turn. */
+void quota_charge_outbox(struct broker_connection *c, uint64_t queue, uint64_t bytes)
+{
+    struct quotas *q = c->broker->ports->quotas;
+    if (!q->is_migrating || !outbox_quota_applies(topology_queue_by_id(c->broker->params.topology, queue))) return;
+    struct vhost_usage *v = find_outbox(c->broker, buf_slice(&c->vhost));
+    charge(c, v, bytes);
+    if (!v || !v->usage.is_reached || c->awaits_outbox) return;
+    c->has_filled_outbox = q->has_outbox_sender = true;
+    pause_until(c, c->broker->now_ms + MEASURE_MS);
 }
 
 void quota_note_applied(struct broker_connection *c)
@@ -150,8 +178,14 @@ void quota_watch(struct broker_connection *c, void (*changed)(void *arg))
 void quota_apply(struct broker_connection *c)
 {
     bool is_reached = quota_usage_of(c->broker, buf_slice(&c->vhost)).is_reached;
-    if (!c->is_over_quota && !is_reached) return; /* Otherwise the reason may have changed. */
+    const struct vhost_usage *outbox =
+        c->has_filled_outbox || c->awaits_outbox ? find_outbox(c->broker, buf_slice(&c->vhost)) : NULL;
+    bool awaits_outbox = outbox && outbox->usage.is_reached;
+    c->has_filled_outbox = false;
+    /* The reason can change while a vhost stays over its quota. */
+    if (!c->is_over_quota && !is_reached && c->awaits_outbox == awaits_outbox) return;
     c->is_over_quota = is_reached;
+    c->awaits_outbox = awaits_outbox;
     if (c->quota_changed && c->touched_arg) c->quota_changed(c->touched_arg);
 }
 
@@ -171,9 +205,11 @@ static uint64_t far_above_bytes(const struct quota_usage *u)
     return limit + (limit > FAR_ABOVE_BYTES_MIN ? limit : FAR_ABOVE_BYTES_MIN);
 }
 
-static const char *reason_for(const struct quota_usage *u)
+static const char *reason_for(const struct vhost_usage *v)
 {
+    const struct quota_usage *u = &v->usage;
     if (u->limit_bytes < 0 || u->used_bytes < (uint64_t)u->limit_bytes) return NULL;
+    if (outbox_quota_vhost(buf_slice(&v->name)).data) return VHOST_QUOTA_OUTBOX;
     return u->used_bytes >= far_above_bytes(u) ? VHOST_QUOTA_FAR_ABOVE : VHOST_QUOTA_REACHED;
 }
 
@@ -183,7 +219,9 @@ static void log_change(struct broker *b, struct vhost_usage *v)
     if (b->now_ms < v->log_at_ms && v->usage.limit_bytes >= 0) return; /* The next report brings us here again. */
     v->logged_reason = v->reason;
     v->log_at_ms = b->now_ms + LOG_AGAIN_MS;
-    if (v->reason)
+    struct slice outbox_vhost = outbox_quota_vhost(buf_slice(&v->name));
+    if (outbox_vhost.data) outbox_quota_log(b, outbox_vhost, &v->usage, v->reason != NULL);
+    else if (v->reason)
         broker_note(b, 1, "vhost quota_reached vhost=\"%.*s\" used_bytes=%llu limit_bytes=%lld reason=\"%s\"",
                     (int)v->name.size, (const char *)v->name.data, (unsigned long long)v->usage.used_bytes,
                     (long long)v->usage.limit_bytes, v->reason);
@@ -192,8 +230,9 @@ static void log_change(struct broker *b, struct vhost_usage *v)
 
 static void compare_with_limits(struct broker *b, struct quotas *q)
 {
-    bool has_changed = false;
-    q->has_news = false;
+    bool has_changed = q->has_outbox_sender;
+    int64_t outbox_bytes = q->is_migrating ? (int64_t)outbox_quota_bytes(b) : -1;
+    q->has_news = q->has_outbox_sender = false;
     LIST_FOR(&q->vhosts, link) LIST_ITEM(link, struct vhost_usage, link)->usage.used_bytes = 0;
     for (uint32_t group = 1; group < b->params.group_count; group++)
         if (b->now_ms - q->reports[group].heard_ms < REPORT_VALID_MS) add_report(q, &q->reports[group]);
@@ -201,7 +240,8 @@ static void compare_with_limits(struct broker *b, struct quotas *q)
         struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
         struct quota_usage *u = &v->usage;
         const char *before = v->reason;
-        v->reason = reason_for(u);
+        if (outbox_quota_vhost(buf_slice(&v->name)).data) u->limit_bytes = outbox_bytes;
+        v->reason = reason_for(v);
         log_change(b, v);
         if (v->reason == before) continue;
         u->is_reached = v->reason != NULL;
@@ -212,31 +252,42 @@ static void compare_with_limits(struct broker *b, struct quotas *q)
     LIST_FOR(&b->ports->connections, link) quota_apply(LIST_ITEM(link, struct broker_connection, link));
 }
 
+static void add_vhost(const struct broker *b, struct quotas *q, struct slice name)
+{
+    if (map_str_get(&q->by_name, name)) return;
+    struct vhost_usage *v = mem_zalloc(sizeof *v);
+    buf_set(&v->name, name);
+    v->measured = mem_zalloc(b->params.group_count * sizeof *v->measured);
+    map_str_set(&q->by_name, buf_slice(&v->name), v);
+    list_init(&v->link);
+    list_append(&q->vhosts, &v->link);
+}
+
 /* A vhost whose quota is cleared keeps its `reached_ms`, which protects its half messages. */
 static void follow_limits(struct broker *b, struct quotas *q)
 {
     const struct topology *t = b->params.topology;
     const struct registry_item *item;
+    uint8_t outbox_name[OUTBOX_QUOTA_NAME_MAX];
     q->registry_version = registry_version(t);
     q->has_news = true;
-    for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_VHOST_LIMIT, &cursor));) {
-        if (!slice_is(item->name, VHOST_QUOTA_LIMIT) || map_str_get(&q->by_name, item->vhost)) continue;
-        struct vhost_usage *v = mem_zalloc(sizeof *v);
-        buf_set(&v->name, item->vhost);
-        v->measured = mem_zalloc(b->params.group_count * sizeof *v->measured);
-        map_str_set(&q->by_name, buf_slice(&v->name), v);
-        list_init(&v->link);
-        list_append(&q->vhosts, &v->link);
-    }
+    q->is_migrating = migration_is_running(t);
+    for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_VHOST_LIMIT, &cursor));)
+        if (slice_is(item->name, VHOST_QUOTA_LIMIT)) add_vhost(b, q, item->vhost);
+    for (uint64_t cursor = 0; q->is_migrating && (item = registry_next(t, REGISTRY_VHOST, &cursor));)
+        add_vhost(b, q, outbox_quota_name(item->name, outbox_name));
     q->limited_count = 0;
     LIST_FOR_SAFE(&q->vhosts, link) {
         struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
-        struct slice name = buf_slice(&v->name), none = {0};
-        v->usage.limit_bytes = vhost_quota(t, name);
-        q->limited_count += v->usage.limit_bytes >= 0;
+        struct slice name = outbox_quota_vhost(buf_slice(&v->name)), none = {0};
+        if (!name.data) {
+            name = buf_slice(&v->name);
+            v->usage.limit_bytes = vhost_quota(t, name);
+            q->limited_count += v->usage.limit_bytes >= 0;
+        }
         if (!registry_find(t, REGISTRY_VHOST, none, name, none)) remove_vhost(q, v);
     }
-    for (uint32_t group = 1; !q->limited_count && group < b->params.group_count; group++)
+    for (uint32_t group = 1; !q->limited_count && !q->is_migrating && group < b->params.group_count; group++)
         buf_clear(&q->reports[group].bytes);
 }
 
@@ -384,12 +435,15 @@ static void measure(struct broker *b, struct quotas *q, struct queue_machine *(*
         const struct queue_machine *m = machine_of(b, record->group);
         if (!m || b->leaders[record->group].node != b->params.node) continue;
         struct vhost_usage *v = map_str_get(&q->by_name, record->vhost);
-        if (v) v->measured[record->group] += queue_machine_queue_usage(m, record->id, &q->work);
+        struct vhost_usage *outbox = outbox_quota_applies(record) ? find_outbox(b, record->vhost) : NULL;
+        uint64_t bytes = v || outbox ? queue_machine_queue_usage(m, record->id, &q->work) : 0;
+        if (v) v->measured[record->group] += bytes;
+        if (outbox) outbox->measured[record->group] += bytes;
     }
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         const struct queue_machine *m = machine_of(b, group);
         if (!m || b->leaders[group].node != b->params.node) continue;
-        queue_machine_other_usage(m, count_other, &(struct measured_group){b, group});
+        if (q->limited_count) queue_machine_other_usage(m, count_other, &(struct measured_group){b, group});
         send_report(b, q, group);
     }
     release_measured_copies(b, q);
@@ -399,9 +453,10 @@ static void measure(struct broker *b, struct quotas *q, struct queue_machine *(*
 
 void quota_turn(struct broker *b, struct queue_machine *(*machine_of)(struct broker *b, uint32_t group))
 {
-    if (!b->ports->quotas && !registry_count(b->params.topology, REGISTRY_VHOST_LIMIT)) return;
+    const struct topology *t = b->params.topology;
+    if (!b->ports->quotas && !registry_count(t, REGISTRY_VHOST_LIMIT) && !migration_is_running(t)) return;
     struct quotas *q = open_quotas(b);
-    if (q->registry_version != registry_version(b->params.topology)) follow_limits(b, q);
-    if (q->limited_count && b->now_ms >= q->measure_at_ms) measure(b, q, machine_of);
-    if (q->has_news) compare_with_limits(b, q);
+    if (q->registry_version != registry_version(t)) follow_limits(b, q);
+    if ((q->limited_count || q->is_migrating) && b->now_ms >= q->measure_at_ms) measure(b, q, machine_of);
+    if (q->has_news || q->has_outbox_sender) compare_with_limits(b, q);
 }

@@ -1,4 +1,4 @@
-/* Blocks the publishers of a vhost that has reached its storage quota.
+/* Blocks the publishers of a vhost that has reached its storage quota, and those of a full outbox (outbox_quota.h).
  *
  * The leader of each queue group measures what the group stores for each such vhost, and reports that to all shards.
  * Each shard adds up the latest reports. Nothing here is replicated, and nothing removes a message.
@@ -35,6 +35,9 @@ void quota_watch(struct broker_connection *c, void (*changed)(void *arg));
 /* Charges a publish to its vhost before any measurement shows it. If that exceeds the shard's share of the quota, the
  * connection's next frame waits until the next measurements have arrived. */
 void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes);
+/* The same for a publish to `queue`, if that is an outbox. If it is full, the connection is blocked after this publish.
+ * Requires that the shard has quotas. */
+void quota_charge_outbox(struct broker_connection *c, uint64_t queue, uint64_t bytes);
 /* All publishes of the connection have been applied, so the next measurements include them. */
 void quota_note_applied(struct broker_connection *c);
 /* Applies the quota to a connection that has entered its vhost. */

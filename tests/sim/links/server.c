@@ -1,6 +1,7 @@
 /* The broker's end of each simulated connection: a shipped session, driven as node/runtime/shard/connection.c drives it. */
 #include "node/protocols/amqp/session/session.h"
 #include "node/protocols/amqp10/session/connection.h"
+#include "node/queue/port/quota.h"
 #include "tests/sim/links/run.h"
 
 enum { LINGER_MS = 2000 /* for the last bytes of a closed session */, KEPT_MAX = 256 << 10 };
@@ -149,12 +150,13 @@ static void tick(struct server *c, uint64_t now_ms)
         if (c->end->error || c->end->peer_closed) destroy(c);
         return;
     }
-    bool blocked = filling_blocks(c->site->cluster.w);
+    const char *reason = filling_blocks(c->site->cluster.w) ? "low on disk" : quota_blocks_connection(c->broker);
+    bool blocked = reason != NULL;
     bool ended = c->end->error || (c->end->peer_closed && !c->end->received.size);
     bool has_input = c->end->received.size || (c->input.size && session_stalled(c->session));
     if (!c->touched && !has_input && !ended && blocked == c->blocked && now_ms < c->deadline_ms) return;
     c->touched = false;
-    if (blocked != c->blocked) session_block(c->session, blocked ? "low on disk" : NULL);
+    if (blocked != c->blocked) session_block(c->session, reason);
     c->blocked = blocked;
     if (session_has_backlog(c->session)) session_resume(c->session, now_ms);
     read_input(c, now_ms);

@@ -1,15 +1,14 @@
 /* Empties the queue in which Warren collects the messages for queues that it lacks (node/protocols/rules/publish.c).
  *
  * They go to RabbitMQ's default exchange with their routing keys, so the link need not know those queues. If
- * such a queue moves to Warren while its messages are waiting, they return through its proxy. */
+ * such a queue moves to Warren while its messages are waiting, they return through its proxy. The queue has no
+ * length limit, because its senders are blocked instead (node/queue/port/outbox_quota.h). */
 #include "base/mem.h"
 #include "node/formats/message/properties.h"
 #include "node/formats/message/table.h"
 #include "node/sites/links/migration/migration_internal.h"
 
-/* Warren takes a burst faster than RabbitMQ does, and a publisher without confirms never hears of a rejection. So these
- * bounds are wide. They only keep messages for no queue from filling the disk while RabbitMQ is down. */
-enum { OUTBOX_LENGTH_MAX = 10000000, OUTBOX_GIB_MAX = 4, OUTBOX_RETRY_MS = 5000 };
+enum { OUTBOX_RETRY_MS = 5000 };
 
 void migration_outbox_init(struct migration *m)
 {
@@ -36,9 +35,6 @@ static void declare(struct queue_side *s)
     struct buf arguments = {0};
     struct amqp_method method = amqp_method_of(AMQP_QUEUE_DECLARE);
     amqp_table_put_string(&arguments, "x-queue-type", slice_str("classic"));
-    amqp_table_put_string(&arguments, "x-overflow", slice_str("reject-publish"));
-    amqp_table_put_integer(&arguments, "x-max-length", OUTBOX_LENGTH_MAX);
-    amqp_table_put_integer(&arguments, "x-max-length-bytes", (int64_t)OUTBOX_GIB_MAX << 30);
     method.queue_declare =
         (struct amqp_queue_declare){.queue = s->queue->name, .durable = true, .arguments = buf_slice(&arguments)};
     s->proxy.is_busy = control_request(&s->queue->migration->controls[s->side], &method, true, on_declared, s);
