@@ -96,6 +96,12 @@ static inline void migration_review_soon(struct migration *m)
     if (m->early_review_ms < m->review_ms) m->review_ms = m->early_review_ms;
 }
 
+/* Returns true while the link expects its first listing of RabbitMQ. */
+static inline bool migration_awaits_first_listing(const struct migration *m)
+{
+    return m->definition.management_uri && !m->catalog.listings[MIGRATION_RABBITMQ].number && !m->listing_error[0];
+}
+
 /* --- bridging.c --- */
 
 /* A review calls the first function, and then the second with each result of proxy_steer_binding(). */

@@ -70,11 +70,6 @@ static bool is_replaced_by_proxy(const struct known_queue *q)
     return (q->handover.needs_proxy || is_gone) && (s->proxy.exists || !q->problem);
 }
 
-static bool awaits_first_listing(const struct migration *m)
-{
-    return m->definition.management_uri && !m->catalog.listings[MIGRATION_RABBITMQ].number && !m->listing_error[0];
-}
-
 enum lane_address_result migration_outbox_address(struct flow *f, const struct message_origin *delivered,
                                                   uint64_t arrived_ms, struct address *address)
 {
@@ -88,7 +83,7 @@ enum lane_address_result migration_outbox_address(struct flow *f, const struct m
     if (delivered->exchange.size || !migration_may_forward(queue)) return LANE_DISCARDED;
     if (amqp_properties_brief(delivered->properties, &brief)) return LANE_UNADDRESSABLE;
     struct known_queue *moved = find_successor(from->queue->migration, queue);
-    if (moved && awaits_first_listing(moved->migration)) return LANE_ADDRESS_LATER;
+    if (moved && migration_awaits_first_listing(moved->migration)) return LANE_ADDRESS_LATER;
     if (moved && is_replaced_by_proxy(moved)) {
         if (!proxy_require(&moved->at[MIGRATION_RABBITMQ])) return LANE_ADDRESS_LATER;
         request.dest = migration_proxy_name(queue, &address->proxy);

@@ -31,11 +31,6 @@ static struct pipelining *state_of(const struct flow *f)
 
 /* --- Which flows need care --- */
 
-static bool awaits_first_listing(const struct migration *m)
-{
-    return m->definition.management_uri && !m->catalog.listings[MIGRATION_RABBITMQ].number && !m->listing_error[0];
-}
-
 static bool is_listed_since_refusal(const struct migration *m, const struct relay *r)
 {
     return m->catalog.listings[MIGRATION_RABBITMQ].began_ms >= r->refused_ms + SETTLE_MS;
@@ -52,7 +47,7 @@ static bool may_be_refused(const struct flow *f)
     /* A proxy has at least the limits of its queue. */
     if (!slice_equal(f->dest, to->queue->name)) return queue_rejects_when_full(&from->limits);
     const struct queue_limits *limits = queue_assumed_limits(to);
-    return limits->is_known ? queue_rejects_when_full(limits) : r->refused || awaits_first_listing(m);
+    return limits->is_known ? queue_rejects_when_full(limits) : r->refused || migration_awaits_first_listing(m);
 }
 
 static bool may_count(const struct flow *f)
@@ -168,7 +163,7 @@ void pipelining_note_outbox_message(struct flow *f, struct slice queue)
 {
     const struct migration *m = dest_of(f)->queue->migration;
     const struct known_queue *q = map_str_get(&m->catalog.queues, queue);
-    bool may_reject = awaits_first_listing(m);
+    bool may_reject = migration_awaits_first_listing(m);
     for (enum migration_side side = 0; q && side < MIGRATION_NEITHER; side++)
         may_reject |= queue_rejects_when_full(&q->at[side].limits);
     if (!may_reject) return;
