@@ -91,7 +91,8 @@ STEPS = (
          (Pattern("{} (messages/s)", rf"^\| warren \| (\w+) \| \S+ \| {NUMBER}", HIGHER),)),
     Step("zones", "tests/bench/zones --round-trip-ms 10 --seconds 2", "--seconds 0.5",
          (Pattern("{} (ms)", rf"^\| (Confirm latency in .* zone, median|Pause when .* off).*? \| {NUMBER}", LOWER),)),
-    # Version 1.0 had no figures for these three.
+    # Version 1.0 had no figures for these four.
+    Step("write-once", "tests/bench/write_once --build {build}", "--gigabytes 0.05 --rounds 1", compared=None),
     Step("catch-up", "tests/bench/catch_up", "--megabytes 20 --seconds 0.5 --rounds 1 --written kafka", compared=None),
     Step("archive-restore", "tests/bench/archive_restore --build {build}", "--batches 100", compared=None),
     Step("disk", "tests/bench/disk --build {build}", "--only fan-out", compared=None),
