@@ -1092,6 +1092,27 @@ def test_full_queues_keep_the_order():
 
 
 @pytest.mark.extended
+@pytest.mark.limit(300)
+def test_keeps_up_with_a_rejecting_queue():
+    """A publisher keeps a backlog for a queue that the link cannot count. One message per round trip would take over ten minutes."""
+    backlog, bodies = 300, kit.numbered(6000)
+    with pair() as both, both.rabbit.connected() as consumer, both.warren.connected() as publisher:
+        address = types.SimpleNamespace(host="127.0.0.1", http_port=both.rabbit.amqp_port)
+        network = backup_kit.Relay(address, latency_s=0.05)
+        bind_new(consumer, "busy", exclusive=True, arguments={"x-overflow": "reject-publish", "x-max-length": len(bodies)})
+        consumer.call(1, "basic.consume", queue="busy", no_ack=True)
+        set_link(types.SimpleNamespace(warren=both.warren, rabbit=Side("distant", both.rabbit.url, network.port, 0)))
+        await_proxy(both.warren, "busy")
+        send(both.warren, "busy", bodies[:backlog], "amq.direct")
+        missing, unsent = set(bodies), iter(bodies[backlog:])
+        while missing:
+            missing.discard(receive(consumer).body)
+            if body := next(unsent, None):
+                publisher.publish(1, "amq.direct", "busy", body)
+                publisher.flush()
+
+
+@pytest.mark.extended
 def test_expiring_queue_outlives_an_outage():
     """A link that cannot reach RabbitMQ keeps Warren's copy of an expiring queue, which may be in use there, and stops no client"""
     with link_without_rabbitmq() as both:

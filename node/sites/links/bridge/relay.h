@@ -75,6 +75,7 @@ struct relay {
     /* Each publish waits for the confirms of all earlier ones, except within relay_allow_pipelining(). Its owner sets this. */
     bool is_stepwise;
     uint64_t pipeline_messages, pipeline_bytes; /* what is left of that allowance, which a refusal ends */
+    bool is_hurried; /* It does not wait for RELAY_CALM_MS after a refusal. Its owner sets this. */
     uint64_t fitting_bytes; /* Its owner knows that a body of up to this size is not too large for the destination. */
 
     bool halted;         /* A publish was refused. Nothing is sent until `resume_ms`. */

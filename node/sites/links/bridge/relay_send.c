@@ -212,7 +212,7 @@ static void on_accepted(struct relay *r, struct relay_entry *e, uint64_t now_ms)
     if (r->halted) return;
     r->backoff_ms = 0;
     /* One more for each confirm doubles the messages in flight with each round trip. */
-    bool may_grow = r->ordered || !r->refused || now_ms >= r->refused_ms + RELAY_CALM_MS;
+    bool may_grow = r->ordered || r->is_hurried || !r->refused || now_ms >= r->refused_ms + RELAY_CALM_MS;
     if (may_grow && r->in_flight_max != UINT64_MAX) r->in_flight_max++;
 }
 

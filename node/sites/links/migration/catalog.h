@@ -11,6 +11,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "node/sites/links/migration/direction.h"
+#include "node/sites/links/migration/haste.h"
 #include "node/sites/links/migration/inflow.h"
 #include "router/migration.h"
 
@@ -76,6 +77,9 @@ struct pipelining {
     uint64_t counted_ms, count_ms;              /* when the last reply came, and when the next request may be made */
     uint64_t singly_until;                      /* of the outbox: the place after its last message that may be refused */
     uint64_t running_ms;                        /* when the link was last seen not to be stopping */
+    bool is_sampling;                           /* A count of the flow's source is outstanding. */
+    uint64_t haste_flow_id;
+    struct haste haste;
 };
 
 /* The state of handover.c. */

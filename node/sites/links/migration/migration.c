@@ -83,6 +83,7 @@ static bool is_unused_queue(const struct known_queue *q)
         if (s->is_counting || s->flow || s->proxy_flow || s->proxy.exists || s->proxy.is_busy) return false;
         if (s->pace.is_counting || s->pace.is_sampling || s->room.is_counting) return false;
         if (s->pipelining[0].is_counting || s->pipelining[1].is_counting) return false;
+        if (s->pipelining[0].is_sampling || s->pipelining[1].is_sampling) return false;
     }
     return q->migration->now_ms >= q->used_ms + MIGRATION_KEEP_MS / 6;
 }

@@ -2,7 +2,8 @@
  *
  * RabbitMQ can refuse one publish and accept the next, which then overtakes it. So a flow to such a queue waits for each
  * confirm before its next publish. It pipelines only just after a count that has shown ample room, and only into a part of
- * that room, because RabbitMQ's own publishers use it too. Warren needs none of this (`ordered` in relay.h). */
+ * that room, because RabbitMQ's own publishers use it too. A flow that falls behind for that reason hurries instead (haste.h).
+ * Warren needs none of this (`ordered` in relay.h). */
 #include "base/u64.h"
 #include "node/sites/links/migration/migration_internal.h"
 
@@ -136,6 +137,42 @@ static void count_if_due(struct flow *f)
     p->accepted_bytes = r->accepted_bytes;
 }
 
+/* --- Falling behind --- */
+
+static bool update_haste(const struct flow *f)
+{
+    const struct relay *r = &f->relay;
+    struct haste_counts counts = {r->accepted, r->refused, r->in_flight, r->held, r->held_bytes};
+    return haste_update(&state_of(f)->haste, counts, dest_of(f)->queue->migration->now_ms);
+}
+
+static void on_sampled(void *subject, const struct control_reply *reply)
+{
+    struct pipelining *p = subject;
+    const struct flow *f = map_u64_get(&p->migration->lanes[MIGRATION_WARREN].flows, p->haste_flow_id);
+    p->is_sampling = false;
+    if (!f || reply->code == CONTROL_LOST) return;
+    update_haste(f);
+    haste_sample(&p->haste, reply->code ? 0 : reply->messages, p->migration->now_ms);
+}
+
+/* Returns true if the flow must not wait for each confirm, although its queue may refuse a message. */
+static bool must_hurry(const struct flow *f)
+{
+    struct migration *m = dest_of(f)->queue->migration;
+    struct pipelining *p = state_of(f);
+    if (p->haste_flow_id != f->id) p->haste = (struct haste){0};
+    p->haste_flow_id = f->id;
+    p->migration = m;
+    if (update_haste(f)) return true;
+    if (p->is_sampling || !haste_wants_sample(&p->haste, m->now_ms)) return false;
+    struct amqp_method method = amqp_method_of(AMQP_QUEUE_DECLARE);
+    method.queue_declare = (struct amqp_queue_declare){.queue = f->source, .passive = true};
+    if (f->relay.held < HELD_MIN) haste_sample(&p->haste, 0, m->now_ms);
+    else p->is_sampling = control_request(&m->controls[MIGRATION_WARREN], &method, true, on_sampled, p);
+    return false;
+}
+
 /* --- The interface --- */
 
 void pipelining_steer(struct flow *f)
@@ -145,7 +182,9 @@ void pipelining_steer(struct flow *f)
     const struct queue_limits *limits = queue_assumed_limits(to);
     struct pipelining *p = state_of(f);
     struct relay *r = &f->relay;
-    r->is_stepwise = may_be_refused(f);
+    bool needs_care = may_be_refused(f);
+    r->is_hurried = needs_care && must_hurry(f);
+    r->is_stepwise = needs_care && !r->is_hurried;
     r->fitting_bytes = queue_rejects_when_full(limits) && slice_equal(f->dest, to->queue->name) ? limits->bytes : 0;
     bool is_counted = r->is_stepwise && may_count(f) && link_connection_is_open(&f->lane->dest);
     if (!is_counted || m->now_ms >= p->counted_ms + FRESH_MS) r->pipeline_messages = 0;
@@ -168,5 +207,5 @@ void pipelining_note_outbox_message(struct flow *f, struct slice queue)
         may_reject |= queue_rejects_when_full(&q->at[side].limits);
     if (!may_reject) return;
     state_of(f)->singly_until = f->relay.next + 1;
-    f->relay.is_stepwise = true;
+    f->relay.is_stepwise = !f->relay.is_hurried;
 }
