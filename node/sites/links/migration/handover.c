@@ -232,6 +232,11 @@ bool handover_is_pending(const struct known_queue *q)
     return !q->handover.needs_proxy && handover_awaits_hold(q);
 }
 
+bool handover_may_lose_queue(const struct known_queue *q)
+{
+    return queue_is_shared(q) && (!q->handover.since_ms || handover_awaits_hold(q));
+}
+
 bool handover_awaits_hold(const struct known_queue *q)
 {
     const struct queue_side *s = &q->at[MIGRATION_RABBITMQ];

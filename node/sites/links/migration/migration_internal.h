@@ -135,6 +135,8 @@ bool handover_is_safe(const struct known_queue *q);
 bool handover_is_pending(const struct known_queue *q);
 /* Returns true if the link has yet to see to it that RabbitMQ cannot delete a backlog of the queue. */
 bool handover_awaits_hold(const struct known_queue *q);
+/* The same, and also true for a copy that the link has only just found. Its last consumer may have left since the listing. */
+bool handover_may_lose_queue(const struct known_queue *q);
 /* Returns false if the next message of the flow from RabbitMQ's copy must wait, because that copy has other consumers and
  * Warren's has none, or has got its batch. A single message that fills the lane does not wait for a batch. */
 bool handover_admits(const struct known_queue *q);

@@ -280,9 +280,11 @@ static bool is_needed(const struct binding_side *s)
     const struct catalog *c = &b->queue->migration->catalog;
     const struct binding_side *other = &b->at[migration_other(s->side)];
     const struct queue_side *real = &b->queue->at[other->side];
-    /* RabbitMQ's bindings are listed before its queues, so a listing can have those of a queue that is gone. */
-    bool is_gone = s->proxy.exists && b->queue->at[s->side].presence == PRESENCE_ABSENT;
-    bool replaces_queue = s->side == MIGRATION_RABBITMQ && (b->queue->handover.needs_proxy || is_gone);
+    /* RabbitMQ's bindings are listed before its queues, so a listing can have those of a queue that is gone. An auto-delete
+     * queue can go at any time until the link holds it. */
+    bool may_be_gone =
+        s->proxy.exists && (b->queue->at[s->side].presence == PRESENCE_ABSENT || handover_may_lose_queue(b->queue));
+    bool replaces_queue = s->side == MIGRATION_RABBITMQ && (b->queue->handover.needs_proxy || may_be_gone);
     if (catalog_lists(c, s->side, s->listed) && !replaces_queue) return false;
     if (!catalog_lists(c, other->side, other->listed)) return false;
     if (!exchange_is_present(b->source, s->side)) return false;

@@ -278,6 +278,30 @@ static void an_earlier_queue_in_warren_does_not_stand_for_a_binding(void **state
     assert_false(q->handover.needs_proxy);
 }
 
+/* The listing has a consumer's new queue on RabbitMQ, which ends with that consumer unless the link holds it. */
+static void a_proxy_stays_bound_until_the_link_holds_the_queue(void **state)
+{
+    struct migration *m = *state;
+    struct known_queue *q = add_to_warren(m, 7);
+    struct queue_side *remote = &q->at[MIGRATION_RABBITMQ];
+    struct listed_binding binding = {slice_str("events"), q->name, slice_str("key"), slice_str("")};
+    struct flow holding = {.lane = m->lanes, .is_wanted = true, .is_consuming = true};
+    add_to_rabbitmq(q, 1);
+    for (enum migration_side side = 0; side < MIGRATION_NEITHER; side++) {
+        catalog_add_exchange(&m->catalog, side, binding.exchange, slice_str("topic"));
+        catalog_add_binding(&m->catalog, side, &binding);
+    }
+    struct binding_side *s = &LIST_ITEM(q->bindings.next, struct known_binding, in_queue)->at[MIGRATION_RABBITMQ];
+    m->definition.drain_to = MIGRATION_NEITHER;
+    remote->proxy.exists = s->proxy.exists = true;
+    s->proxy.is_busy = true; /* The link therefore sends no request. */
+    assert_true(proxy_steer_binding(s));
+    q->handover.since_ms = m->now_ms;
+    assert_true(proxy_steer_binding(s));
+    remote->flow = &holding;
+    assert_false(proxy_steer_binding(s));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -294,6 +318,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_consumer_that_moves_back_ends_the_handover, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_binding_that_warren_lacks_prolongs_the_hold, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_earlier_queue_in_warren_does_not_stand_for_a_binding, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_proxy_stays_bound_until_the_link_holds_the_queue, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
