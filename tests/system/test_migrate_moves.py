@@ -5,12 +5,15 @@ import os
 import pathlib
 import subprocess
 import sys
+from unittest import mock
 
 import pytest
 
 import kit
 from test_ctl import Tools
 from migrate_kit import announce, new_subscriber_hears, pair, path_of
+
+from ctl.migrate.migrate_finish import Ending
 
 PROXY = "warren-migration.queue."
 NOTICE_S = 90
@@ -207,6 +210,23 @@ def subscribe(connection, queue, **options):
     connection.call(1, "basic.consume", queue=queue, no_ack=True)
 
 
+def test_passing_messages_do_not_hold_up_the_end():
+    """The source's copy of an auto-delete queue has messages until the target's has its binding, which it gets once no client is left"""
+    key, migration = ("/", "heir"), mock.Mock(is_forward=True, **{"call.timeout": 600, "rabbit.count.return_value": {}})
+    binding = {"vhost": "/", "source": "amq.direct", "destination": "heir", "destination_type": "queue", "routing_key": "key"}
+
+    def plan():
+        queue = {"vhost": "/", "name": "heir", "auto_delete": True, "messages": int(not migration.target.api.post.called)}
+        return mock.Mock(queues={key: queue}, target_queues={key: queue})
+
+    migration.configure_mock(**{"plan": plan, "source.queues.return_value": plan().queues, "source.listing.return_value": [binding],
+                                "target.listing.return_value": []})
+    for clients, left in ((["publisher"], 1), ([], 0)):
+        migration.source.clients.return_value = clients
+        with mock.patch("ctl.migrate.migrate_finish.DETOUR_S", 600):
+            assert Ending(migration).end_detours(plan()).queues[key]["messages"] == left
+
+
 def bindings_outlive_the_link(both, source, target, command):
     """A publisher has declared the source's copy of the queue, with bindings that the consumer does not repeat."""
     queue, exchange, private = (f"{name} at {command}" for name in ("heir", "events", "private"))
@@ -235,7 +255,7 @@ def bindings_outlive_the_link(both, source, target, command):
         assert [consumer.poll(NOTICE_S * kit.busyness()).body for _ in range(2)] == [b"7", b"6"]
         assert f"copied these bindings of auto-delete queues to {target.name}" in output and private not in output, output
     for name in (queue, private):
-        source.api.delete(path_of("queues", "/", name))
+        source.api.find_and_delete(path_of("queues", "/", name))
 
 
 @pytest.mark.long

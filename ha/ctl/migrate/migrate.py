@@ -266,7 +266,8 @@ def rollback(call: Call) -> Report:
     migration, plan = prepare(call, TO_RABBITMQ)
     migration.apply(plan)
     link_notes = migration.await_links(plan)
-    obstacles = Ending(migration).unaccepted_obstacles(plan)
+    ending = Ending(migration)
+    obstacles = ending.unaccepted_obstacles(ending.end_detours(plan))
     if not obstacles:
         return complete(migration)
     link_notes += migrate_link.await_subscribers(migration.warren, migration.rabbit, migration.store, plan.queues, call.timeout)

@@ -16,9 +16,14 @@ UNSHARED_NAMES = ("amq.", MQTT_QUEUES, "mqtt-share-")   # Such queues of the two
 EXCHANGE_PROPERTIES = ("type", "durable", "auto_delete", "internal", "arguments")
 
 
+def shared_queues(plan: Plan) -> set[Key]:
+    """Returns the auto-delete queues that both brokers have."""
+    return _shareable(plan.queues) & _shareable(plan.target_queues)
+
+
 def copy_bindings(migration: Migration, plan: Plan) -> list[Finding]:
     """Gives the target's copies the bindings that only the source's have, and notes them. Returns a risk if the target refuses some."""
-    bindings = _missing_bindings(migration, _shareable(plan.queues) & _shareable(plan.target_queues))
+    bindings = _missing_bindings(migration, shared_queues(plan))
     if not bindings:
         return []
     if migration.is_forward:

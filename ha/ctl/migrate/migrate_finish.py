@@ -10,10 +10,11 @@ from .migrate_brokers import OUTBOX, OWN_NAME, Broker, Key, is_stream, is_tempor
 from .migrate_check import Plan
 from .migrate_findings import NOTE, Finding, about, refuse, risk
 from .migrate_link import LINK, SHOVEL
-from .migrate_steps import Migration
+from .migrate_steps import POLL_S, Migration
 
 CONTINUES = "The migration continues."
 ADVICE = "The migration continues; repeat the command, or give it a longer --timeout"
+DETOUR_S = 20.0     # for the last messages to leave a shared auto-delete queue, and for RabbitMQ's statistics to show that
 
 
 class Ending:
@@ -26,8 +27,6 @@ class Ending:
     def obstacles(self, plan: Plan) -> list[Finding]:
         """What can still bring messages into the source's queues, or holds messages that the link cannot take."""
         source, is_forward = self.migration.source, self.migration.is_forward
-        temporary = {key: queue for key, queue in plan.queues.items() if is_temporary(queue)}
-        counts = self.migration.rabbit.count(key for key in temporary if not temporary[key].get("exclusive")) if is_forward else {}
         half = [] if is_forward else source.listing("/api/half-messages")
         return [
             *risk("clients", f"clients are still connected to {source.title}", map(migrate_clients.describe, source.clients())),
@@ -35,7 +34,7 @@ class Ending:
                   (", and this command creates the copies that it has saved" if is_forward else ""),
                   (named(key_of(link)) for link in plan.links)),
             *risk("leftovers", "these exclusive, auto-delete or federation queues have messages, which are not moved; consume them",
-                  (named(key) for key, queue in temporary.items() if length_of(queue) or (key in counts and counts[key][0]))),
+                  map(named, self._filled_temporary_queues(plan))),
             *risk("leftovers", "these queues hold dead letters that no queue has taken yet; bind a queue with free space to their "
                                "dead-letter exchange", migrate_check.keys_where(plan.queues, lambda queue: queue.get("messages_dlx"))),
             *risk("leftovers", "these queues can hold dead letters, and RabbitMQ has no current statistics of them; let it collect "
@@ -44,6 +43,25 @@ class Ending:
                   (named(key_of(one)) for one in source.delaying_exchanges())),
             *risk("leftovers", "these vhosts have open half messages; commit or roll back their transactions",
                   (one["vhost"] for one in half))]
+
+    def _filled_temporary_queues(self, plan: Plan) -> set[Key]:
+        migration = self.migration
+        temporary = {key: queue for key, queue in plan.queues.items() if is_temporary(queue)}
+        counts = migration.rabbit.count(key for key in temporary if not temporary[key].get("exclusive")) if migration.is_forward else {}
+        return {key for key, queue in temporary.items() if length_of(queue) or (key in counts and counts[key][0])}
+
+    def end_detours(self, plan: Plan) -> Plan:
+        """Lets the source's copies of shared auto-delete queues run empty once it has no client. Returns the latest plan.
+
+        The target's messages pass through such a copy for the bindings that only it has, so it might never be empty otherwise."""
+        migration, deadline = self.migration, time.monotonic() + min(DETOUR_S, self.migration.call.timeout)
+        if not migrate_auto_delete.shared_queues(plan) or migration.source.clients():
+            return plan
+        migrate_auto_delete.copy_bindings(migration, plan)  # The drain reports a refused binding.
+        while self._filled_temporary_queues(plan) & migrate_auto_delete.shared_queues(plan) and time.monotonic() < deadline:
+            time.sleep(POLL_S)
+            plan = migration.plan()
+        return plan
 
     def unaccepted_obstacles(self, plan: Plan) -> list[Finding]:
         """An obstacle is accepted for one command only."""
@@ -57,7 +75,7 @@ class Ending:
         migration.is_ending = True
         plan = migration.plan()
         migration.apply(plan, is_finishing=True)
-        self._refuse_obstacles(plan)
+        self._refuse_obstacles(self.end_detours(plan))
         vhosts = [link["vhost"] for link in self.store.listing(LINK).values()]
         shovels = {name: self.store.read(name, SHOVEL) for name in self.store.listing(SHOVEL)}
         migration.state["is_finishing"] = True      # This ends start --follow, which would reset the links.
