@@ -942,7 +942,7 @@ def the_outbox_takes_a_burst(warren):
     assert ready(warren, f"{OWN}.outbox") == before + batches * len(batch)
 
 
-def only_administrators_read_the_links_queues(warren):
+def only_administrators_use_the_links_queues(warren):
     warren.api.put("/api/users/device", {"password": "secret", "tags": "policymaker"})
     warren.api.put(path_of("permissions", "/", "device"), EVERYTHING)
     warren.api.put(path_of("queues", "/", f"{OWN}.queue.private"), {"durable": True})
@@ -950,8 +950,16 @@ def only_administrators_read_the_links_queues(warren):
         for method in ("basic.consume", "basic.get"):
             with warren.connected(user="device", password="secret") as device, pytest.raises(kit.amqp.ChannelClosed, match="read access"):
                 device.call(1, method, queue=queue)
+        for method, fields, permission in (("queue.bind", {"exchange": "amq.fanout"}, "write"), ("queue.delete", {}, "configure")):
+            with warren.connected(user="device", password="secret") as device, \
+                    pytest.raises(kit.amqp.ChannelClosed, match=f"{permission} access"):
+                device.call(1, method, queue=queue, **fields)
         with warren.connected() as connection:
             connection.call(1, "basic.consume", queue=queue)
+    with warren.connected(user="device", password="secret") as device:
+        device.call(1, "queue.declare", queue=f"{OWN}.queue.private", durable=True)     # A STOMP server does so when it replies.
+        with pytest.raises(kit.amqp.ChannelClosed, match="configure access"):
+            device.call(1, "queue.declare", queue=f"{OWN}.queue.new", durable=True)
     api, policy = Api(warren.url, "device", "secret", kit.PATIENCE), path_of("policies", "/", "dead letters")
     api.put(policy, {"pattern": ".*", "apply-to": "queues", "definition": {"dead-letter-exchange": "amq.fanout"}})
     assert not warren.api.get(path_of("queues", "/", f"{OWN}.history")).get("policy")
@@ -1120,7 +1128,7 @@ def test_expiring_queue_outlives_an_outage():
         a_new_auto_delete_queue_ends_without_rabbitmq(both.warren)
         the_outbox_takes_no_message_for_a_duplicate(both.warren)
         the_outbox_takes_a_burst(both.warren)
-        only_administrators_read_the_links_queues(both.warren)
+        only_administrators_use_the_links_queues(both.warren)
         for vhost, expires_ms in (("/", EXPIRES_MS), (OWN, EXPIRES_MS + 2000)):
             both.warren.api.put(path_of("permissions", vhost, "guest"), EVERYTHING)
             both.warren.api.put(path_of("queues", vhost, "idle"), {"durable": True, "arguments": {"x-expires": expires_ms}})

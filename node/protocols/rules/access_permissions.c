@@ -27,7 +27,8 @@ unsigned access_tags(const struct principal *p)
     return access_is_registry_user(&p->identity) ? tags | auth_tags(access_auth(p), access_user(p)) : tags;
 }
 
-/* A migration link's queues have the messages of all topics, and of other clients' exclusive queues. */
+/* A migration link's queues have the messages of all topics, and of other clients' exclusive queues. Whoever could bind
+ * or delete one could also add or discard such messages. */
 static bool is_hidden_by_migration(const struct principal *p, struct slice queue)
 {
     return split_begins(queue, MIGRATION_OBJECT_PREFIX) &&
@@ -40,7 +41,7 @@ static enum auth_word may_use(struct principal *p, enum auth_permission permissi
 {
     if (p->kind == PRINCIPAL_NODE) return AUTH_YES;
     if (kind == RESOURCE_QUEUE) name = dead_letter_queue_source(name);
-    if (permission == AUTH_READ && kind == RESOURCE_QUEUE && is_hidden_by_migration(p, name)) return AUTH_NO;
+    if (kind == RESOURCE_QUEUE && is_hidden_by_migration(p, name)) return AUTH_NO;
     return authorizer(p)->may_use(p, permission, kind, name);
 }
 

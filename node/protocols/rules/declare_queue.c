@@ -6,6 +6,7 @@
 #include "node/protocols/rules/object_budget.h"
 #include "router/cluster_settings.h"
 #include "router/dead_letter_queue.h"
+#include "router/migration.h"
 #include "router/policy.h"
 #include "router/queue_arguments.h"
 #include "router/queue_defaults.h"
@@ -235,11 +236,19 @@ static enum rule_result plan_existing(struct principal *p, struct declare_plan *
     return RULE_DONE;
 }
 
+/* Some senders declare their destination, which is a migration's proxy if it has replaced a reply address. */
+static struct slice name_for_permission(const struct principal *p, struct slice name)
+{
+    struct slice real = name;
+    bool is_proxy = split_prefix(&real, MIGRATION_PROXY_PREFIX) && migration_is_running(access_topology(p));
+    return is_proxy && !(access_tags(p) & AUTH_TAG_ADMINISTRATOR) && look_up(p, name) ? real : name;
+}
+
 static enum rule_result plan_named(struct principal *p, const struct queue_request *request, struct declare_plan *plan,
                                    struct refusal *refusal)
 {
     struct topology_command *c = &plan->command;
-    enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, c->name, refusal);
+    enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, name_for_permission(p, c->name), refusal);
     if (result != RULE_DONE) return result;
     c->durable = request->durable && !request->exclusive; /* An exclusive queue ends with its connection. */
     c->exclusive = request->exclusive;
