@@ -29,10 +29,10 @@ OWN = "warren-migration"
 # --- the merge alone ---
 
 class Listings:
-    """An API with fixed replies. It lists the queues, bindings and consumers of its definitions, and nothing else."""
+    """An API with fixed replies. It lists the queues, exchanges, bindings and consumers of its definitions, and nothing else."""
 
     def __init__(self, document, nodes=()):
-        self.replies = {"definitions": document, "nodes": nodes, "bindings": document["bindings"],
+        self.replies = {"definitions": document, "nodes": nodes, "bindings": document["bindings"], "exchanges": document["exchanges"],
                         "queues": [{"messages": 0, **queue} for queue in document["queues"]],
                         "consumers": [{"queue": queue, "consumer_tag": tag} for queue in document["queues"]
                                       for tag in queue.get("tags", ())]}
@@ -201,10 +201,11 @@ def test_deleted_exchanges_stay():
 
 
 def test_users_who_could_read_proxies():
-    """It is a risk if a user could read a proxy or the link's exchange but not its queue, or could evade its topic permissions"""
-    def is_risk(pattern, topics=None, tags=()):
+    """It is a risk if a user could use a proxy or the link's exchange but not its queue, or could evade its topic permissions"""
+    def is_risk(pattern, topics=None, tags=(), kind="read"):
         api, permission = Listings(sample()), {"vhost": "/", "user": "app"}
-        api.replies |= {"users": [{"name": "app", "tags": list(tags)}], "permissions": [{**permission, "read": pattern}],
+        api.replies |= {"users": [{"name": "app", "tags": list(tags)}],
+                        "permissions": [{**permission, **dict.fromkeys(EVERYTHING, ""), kind: pattern}],
                         "topic-permissions": [{**permission, "read": topics}] * (topics is not None)}
         found = access_risks(Rabbit(api, None, [], None), {"/"}, {("/", "orders"): {}}, {("/", "secret"): {}})
         assert [(one.kind, one.names) for one in found] in ([], [("access", ["'app' in vhost '/'"])])
@@ -214,6 +215,25 @@ def test_users_who_could_read_proxies():
     assert all(map(is_risk, ("^(?!secret)", "queue", "^w", r"^(?!amq\.)", r"\Qa", r"^app|\.exchange")))
     assert is_risk(".*", "^public") and is_risk(".*", "") and not is_risk(".*", ".*") and not is_risk(".*", "^public", ["administrator"])
     assert not is_risk("orders", "^public") and not is_risk(r"^(?!warren-migration\.)", "^public")
+    for kind in ("write", "configure"):
+        assert all(is_risk(pattern, kind=kind) for pattern in (r"^(?!secret|amq\.default)", "queue", "exchange")), kind
+        assert not any(is_risk(pattern, "^public", kind=kind) for pattern in (".*", "", "orders")), kind
+    assert is_risk("^(?!secret)", kind="configure") and not is_risk("^(?!secret)", kind="write")
+
+
+def test_topic_permissions_outlast_their_exchange():
+    """A topic permission that RabbitMQ deletes with its exchange stays in Warren, and one that is deleted alone does not"""
+    item = {"vhost": "/", "user": "app", "exchange": "shop", "write": "^public", "read": "^public"}
+    entry, on_warren = Entry("topic_permissions", item), {**sample(), "topic_permissions": [item]}
+    records = {entry.key: entry.digests}
+    assert [(change.action, change.entry.key) for change in merge_of(sample(), on_warren, records=records).on_warren] == \
+        [("delete", entry.key)]
+    shop = sample()["exchanges"][0]
+    for exchanges in ([], [{**shop, "auto_delete": True}], [{**shop, "user_who_performed_action": OWN}]):
+        first = merge_of({**sample(), "exchanges": exchanges, "bindings": []}, on_warren, records=records)
+        declared_again = merge_of(sample(), on_warren, records={entry.key: first.settled[entry.key]})
+        for merge in (first, declared_again):
+            assert not merge.login_changes() and entry.key in [one.key for one in merge.differing], exchanges
 
 
 def test_senders_by_name_are_named():
@@ -349,7 +369,7 @@ def check_carried_over(warren):
     assert admits(warren, "billing", "new") and not admits(warren, "billing", "old") and admits(warren, "local", "of Warren")
     assert (get("/api/users/billing")["tags"], get("/api/users/billing")["limits"]) == (["monitoring"], {"max-channels": 200})
     assert get("/api/permissions/%2F/billing")["write"] == "^$"
-    assert [(one["exchange"], one["write"]) for one in get("/api/topic-permissions")] == [("shop", "^b")]
+    assert {one["exchange"]: one["write"] for one in get("/api/topic-permissions")} == {"retired": "^a", "shop": "^b"}
     assert get("/api/vhost-limits/%2F")[0]["value"] == {"max-queues": 200}
     assert get("/api/global-parameters/changed")["value"] == 200
     for kind in ("policies", "operator-policies"):

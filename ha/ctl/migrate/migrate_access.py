@@ -1,4 +1,4 @@
-"""Finds the users of RabbitMQ who could read more through the link's queues and exchanges than they can without them.
+"""Finds the users of RabbitMQ who could do more through the link's queues and exchanges than they can without them.
 
 RabbitMQ grants access by a queue's name, and checks topic permissions only when a client binds."""
 
@@ -12,6 +12,7 @@ from .migrate_findings import Finding, risk
 from .migrate_link import EXCHANGE_PREFIX, PROXY_PREFIX
 
 ALL_TOPICS = (".*", "^.*", ".*$", "^.*$")
+VERBS = {"read": "get", "write": "send", "configure": "discard"}    # what each permission lets a user do with messages
 FUTURE_NAMES = ("amq.gen-name", *(f"{prefix}name" for prefix in GENERATED_NAMES[1:]))    # of subscribers that can come at any time
 
 
@@ -24,20 +25,23 @@ def access_risks(rabbit: Rabbit, vhosts: set[str], *queues: dict[Key, Item]) -> 
                 private[vhost][name] = bool(queue.get("exclusive"))
 
     @functools.cache
-    def gains_access(vhost: str, pattern: str, has_topic_limits: bool) -> bool:
+    def gains_access(vhost: str, kind: str, pattern: str, has_topic_limits: bool) -> bool:
         try:
             matches = re.compile(pattern or "^$").search
         except re.error:    # Python lacks some of PCRE's syntax.
             return True
-        return any((matches(PROXY_PREFIX + name) and (not matches(name) or (has_topic_limits and is_private))) or
+        if kind == "write" and matches("amq.default"):  # The default exchange reaches every queue.
+            return False
+        return any((matches(PROXY_PREFIX + name) and (not matches(name) or (kind == "read" and has_topic_limits and is_private))) or
                    (matches(EXCHANGE_PREFIX + name) and not matches(name) and not is_private)
                    for name, is_private in private[vhost].items())
 
     administrators = {user["name"] for user in rabbit.api.get("/api/users") if "administrator" in words_of(user["tags"])}
     limited = {(one["vhost"], one["user"]) for one in rabbit.listing("/api/topic-permissions") if one["read"] not in ALL_TOPICS}
-    return risk("access", f"these users of RabbitMQ could consume the link's queues {PROXY_PREFIX}NAME or bind to its exchanges "
-                          f"{EXCHANGE_PREFIX}NAME, and so get messages that their read or topic permissions deny them; exclude those "
-                          "names from their read permissions",
-                (named((one["vhost"], one["user"])) for one in rabbit.listing("/api/permissions")
-                 if one["vhost"] in vhosts and one["user"] not in administrators and
-                 gains_access(one["vhost"], one["read"], (one["vhost"], one["user"]) in limited)))
+    permissions = [one for one in rabbit.listing("/api/permissions") if one["vhost"] in vhosts and one["user"] not in administrators]
+    return [finding for kind, verb in VERBS.items()
+            for finding in risk("access", f"these users of RabbitMQ could {verb} messages through the link's queues {PROXY_PREFIX}NAME or "
+                                          f"its exchanges {EXCHANGE_PREFIX}NAME, although their permissions deny them that; exclude "
+                                          f"those names from their {kind} permissions",
+                                (named((one["vhost"], one["user"])) for one in permissions
+                                 if gains_access(one["vhost"], kind, one[kind], (one["vhost"], one["user"]) in limited)))]

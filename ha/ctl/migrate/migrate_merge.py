@@ -8,7 +8,7 @@ import functools
 import typing
 
 from . import migrate_definitions, migrate_link
-from .migrate_brokers import Item, Key, is_link_consumer, is_link_object, is_stream, key_of, length_of, setting_of, was_polled
+from .migrate_brokers import OWN_NAME, Item, Key, is_link_consumer, is_link_object, is_stream, key_of, length_of, setting_of, was_polled
 from .migrate_definitions import Snapshot
 from .migrate_entries import GENERATED_NAMES, KINDS, LOGINS, TOPOLOGY, Entry, entries_of, fingerprint
 
@@ -16,7 +16,7 @@ CREATE, CHANGE, DELETE = "create", "change", "delete"
 # A record of the base is OWN, or a list of digests that can end with one of the marks.
 OWN = ["own"]           # Warren had the object before its vhost was migrated.
 FROM_WARREN = "warren"  # The migration has declared the object on RabbitMQ.
-KEPT = "kept"           # RabbitMQ has deleted it while it had clients in Warren. It stays, also while they reconnect.
+KEPT = "kept"           # RabbitMQ has deleted it while it was in use in Warren. It stays, also while they reconnect.
 RESTORED = "restored"   # The migration has created the queue again after it was deleted in Warren.
 BRIDGED_TYPES = ("direct", "topic", "fanout", "headers")    # of exchanges at which a proxy gets exactly its queue's messages
 LEFT_QUEUES_MAX = 500   # copies of deleted queues in a vhost, from which on start --follow copies no new queue that a proxy can serve
@@ -254,6 +254,11 @@ class Merge:
             return      # It is deleted with its vhost, user, queue or exchange, or stays with it.
         if self._deletes_itself(ours):
             return      # RabbitMQ deletes it by itself once its clients have moved.
+        if ours.kind == "topic_permissions" and self._may_have_ended_with_exchange(ours):
+            self.differing.append(ours)
+            if not self._is_kept(ours):
+                self.settled[ours.key] = [*base, KEPT]
+            return
         if not self.rabbit.outage and self._would_fill(ours):
             self.filling.append(Change(DELETE, ours, OWN))
         if self.rabbit.outage and (ours.kind in ("vhosts", *TOPOLOGY) or self.rabbit.outage.is_partition):
@@ -273,6 +278,17 @@ class Merge:
             self.doubtful.append(Change(DELETE, ours, OWN))
         else:
             self._carry(Change(DELETE, ours, None), ours)
+
+    def _may_have_ended_with_exchange(self, topic_permission: Entry) -> bool:
+        """RabbitMQ 4 deletes it with its exchange, which stays in Warren. Without it, the user could use every topic there.
+
+        The migration may have declared the exchange again since then, and so may the clients of one that deletes itself."""
+        name = topic_permission.item["exchange"]
+        key = fingerprint("exchanges", {"vhost": topic_permission.vhost, "name": name})
+        if name.startswith("amq.") or key not in self._present:
+            return False
+        return self._is_kept(topic_permission) or key not in self._exported or not self._exported[key].is_lasting() or \
+            (topic_permission.vhost, name) not in self._exchanges_of_rabbitmq_users
 
     def _new_on_warren(self, ours: Entry) -> None:
         if ours.kind not in TOPOLOGY:
@@ -360,6 +376,10 @@ class Merge:
         """Counts, by vhost, the copied queues that only one broker still has."""
         return collections.Counter(entry.vhost for key, entry in {**self._present, **self._exported}.items() if entry.kind == "queues" and
                                    (key in self._present) != (key in self._exported) and self.history.base.get(key, OWN) != OWN)
+
+    @functools.cached_property
+    def _exchanges_of_rabbitmq_users(self) -> set[Key]:
+        return {key_of(one) for one in self.rabbit.broker.listing("/api/exchanges") if one.get("user_who_performed_action") != OWN_NAME}
 
     @functools.cached_property
     def _link_consumers(self) -> list[tuple[str, str]]:
