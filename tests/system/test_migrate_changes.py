@@ -13,9 +13,9 @@ import kit
 from migrate_kit import EVERYTHING, PASSWORD, QUORUM, STREAM, pair, path_of
 from places import ROOT
 
-from ctl.migrate.migrate_access import access_risks
+from ctl.migrate.migrate_access import access_risks, taken_names
 from ctl.migrate.migrate_brokers import Broker, Rabbit
-from ctl.migrate.migrate_changes import change_rabbitmq, conflicts
+from ctl.migrate.migrate_changes import change_rabbitmq, change_warren, conflicts, import_of
 from ctl.migrate.migrate_check import Plan
 from ctl.migrate.migrate_clients import must_move_together
 from ctl.migrate.migrate_definitions import Snapshot
@@ -236,6 +236,45 @@ def test_topic_permissions_outlast_their_exchange():
             assert not merge.login_changes() and entry.key in [one.key for one in merge.differing], exchanges
 
 
+def with_logins(read=".*"):
+    """Returns the sample with a permission and a topic permission, and the records of both."""
+    user = {"vhost": "/", "user": "app"}
+    logins = {"permissions": {**user, **EVERYTHING, "read": read},
+              "topic_permissions": {**user, "exchange": "amq.topic", "write": "^public", "read": "^public"}}
+    return {**sample(), **{kind: [item] for kind, item in logins.items()}}, \
+        {Entry(*login).key: Entry(*login).digests for login in logins.items()}
+
+
+def test_revocations_grant_nothing():
+    """A topic permission is deleted after its user's permission is deleted or narrowed, and stays if Warren keeps its own"""
+    (copied, records), (changed, _), (narrowed, _) = with_logins(), with_logins("^amq"), with_logins("^$")
+    for on_rabbitmq in (sample(), {**narrowed, "topic_permissions": []}):
+        merge = merge_of(on_rabbitmq, changed, records=records)
+        assert (merge.on_warren, [change.entry.kind for change in merge.conflicts]) == ([], ["permissions", "topic_permissions"])
+        changes, call = merge_of(on_rabbitmq, copied, records=records).login_changes(), unittest.mock.Mock()
+        with unittest.mock.patch("ctl.migrate.migrate_changes.Store"), unittest.mock.patch("ctl.topology.definitions.send", call.api.send):
+            change_warren(call, changes, import_of(changes), {})
+        assert call.api.mock_calls[1:] == [unittest.mock.call.find_and_delete("/api/topic-permissions/%2F/app/amq.topic")]
+
+
+def test_a_vanishing_vhost_keeps_its_logins():
+    """RabbitMQ deletes a vhost's permissions first. start --follow waits for the rest, unless the migration's user still has its own"""
+    copied, records = with_logins()
+    revoked = {**sample(), "permissions": [{"vhost": "/", "user": OWN, **EVERYTHING}]}
+    for on_rabbitmq, following, is_vanishing in ((sample(), Following(), True), (sample(), Following(long_bare=["/"]), False),
+                                                 (sample(), None, False), (revoked, Following(), False)):
+        merge = merge_of(on_rabbitmq, copied, records=records, following=following)
+        assert (merge.vanishing, len(merge.login_changes())) == (({"/"}, 0) if is_vanishing else (set(), 2)), following
+
+
+def test_taken_names_are_a_risk():
+    """Whoever has declared one of the link's queues in Warren before the migration could still be consuming it"""
+    warren = Broker("Warren", Listings(with_figures(name=f"{OWN}.history")), None)
+    for state in (None, {"vhosts": ["other"]}):
+        assert [(one.kind, one.names) for one in taken_names(warren, state)] == [("access", [f"'{OWN}.history' in vhost '/'"])]
+    assert not any(taken_names(warren, {"vhosts": vhosts}) for vhosts in (None, ["/"]))
+
+
 def test_senders_by_name_are_named():
     """check and status name the queues that RabbitMQ's default exchange cannot reach, and the clients that may send through it"""
     api = Listings(sample())
@@ -271,6 +310,18 @@ def test_exchanges_of_late_messages_are_named():
     assert "dead letters" in note.text and note.names == ["'dead' in vhost '/'", "'later' in vhost '/'"]
 
 
+def test_label_of_a_policy():
+    """A policy is named in the singular"""
+    assert Entry("policies", {"vhost": "/", "name": "p", "pattern": ""}).label() == "policy 'p' in vhost '/'"
+
+
+def test_deletion_protection_carries_over():
+    """RabbitMQ exports it in a vhost's metadata, and Warren beside that"""
+    on_rabbitmq = {**sample(), "vhosts": [{"name": "/", "metadata": {"protected_from_deletion": True}}]}
+    (_, vhost, _), = merge_of(on_rabbitmq, sample()).on_warren
+    assert vhost.item["protected_from_deletion"] and not merge_of(on_rabbitmq, {**sample(), "vhosts": [vhost.item]}).on_warren
+
+
 def test_parts_of_a_user():
     """A password and tags merge separately, a part that has changed on both brokers is a conflict, and the caller keeps its login"""
     old, new = sample(), sample()
@@ -282,6 +333,13 @@ def test_parts_of_a_user():
     other = copy.deepcopy(new)
     other["users"][0]["password_hash"] = "also changed"
     assert names(merge_of(old, other).conflicts) == ["change app"]
+    old["users"][0]["tags"], other["users"][0]["tags"] = ["management"], []
+    merge = merge_of(old, other, administrator="root")
+    (_, user, record), = merge.on_warren
+    assert (user.item["password_hash"], user.item["tags"], names(merge.conflicts)) == ("also changed", ["management"], ["change app"])
+    other["users"][0]["tags"] = ["management"]
+    merge = merge_of(old, other, administrator="root", records={user.key: record})
+    assert (merge.on_warren, names(merge.conflicts)) == ([], ["change app"])
     assert names(merge_of({**sample(), "users": sample()["users"][1:]}, new).conflicts) == ["delete app"]
 
 

@@ -24,6 +24,7 @@ from .migrate_steps import Migration, make_plan, source_api
 
 TIMEOUT = 600.0
 FOLLOW_INTERVAL_S = 2.0
+VHOST_DELETION_S = 300.0    # for RabbitMQ to delete a vhost's queues, after it has deleted the permissions
 PASSWORD_VARIABLE = "WARREN_SOURCE_PASSWORD"
 NO_MIGRATION = "No migration is in progress."
 SWITCHES = {"vhost": list, "source-username": str, "source-password-file": str, "source-ca-file": str, "source-insecure": bool,
@@ -130,7 +131,8 @@ def prepare(call: Call, direction: str) -> tuple[Migration, migrate_check.Plan]:
     if direction == TO_WARREN and state:
         plan.findings += returned_streams(Migration(call, state), plan)
     if direction == TO_WARREN or not state:
-        plan.findings += [*outage_risks(plan, rabbit, state), *access_risks(plan, rabbit, Store(call))]
+        plan.findings += [*outage_risks(plan, rabbit, state), *access_risks(plan, rabbit, Store(call)),
+                          *migrate_access.taken_names(warren, state)]
     plan.findings += migrate_check.connection_risks(plan, rabbit, Store(call), direction == TO_WARREN)
     notes = migrate_changes.change_logins(call, plan.merge) if state else []
     outcome = "\n".join([*(note.line() for note in notes), "Nothing else was changed." if notes else "Nothing was changed."])
@@ -162,6 +164,7 @@ def check(call: Call) -> Report:
         plan.findings += returned_streams(Migration(call, state), plan)
     findings = [*plan.findings, *migrate_check.disk_risks(needed, warren), *migrate_check.connection_risks(plan, rabbit, Store(call), True),
                 *outage_risks(plan, rabbit, state), *access_risks(plan, rabbit, Store(call)), *migrate_outages.pause_notes(plan.queues),
+                *migrate_access.taken_names(warren, state),
                 *(finding._replace(severity=NOTE) for finding in migrate_changes.conflicts(plan.merge)),
                 *migrate_changes.remarks(plan.merge, True), *migrate_check.differences(plan, rabbit, warren), *unknown,
                 *(migrate_link.listing_notes(migrate_link.statuses(Store(call))) or migrate_check.address_notes(rabbit, warren))]
@@ -200,13 +203,16 @@ def start(call: Call) -> Report:
 def follow(migration: Migration, shown: list[Finding]) -> None:
     """Keeps the definitions and streams up to date, also through outages of either broker. It prints only findings that are new."""
     said = None
+    bare_since: dict[str, float] = {}
     while True:
         time.sleep(FOLLOW_INTERVAL_S)
         migration.notes = []
         try:
             if not migration.is_current():
                 return
-            plan = migration.plan(Following(*migrate_link.serving(migration.store)))
+            long_bare = [vhost for vhost, since in bare_since.items() if time.monotonic() - since > VHOST_DELETION_S]
+            plan = migration.plan(Following(*migrate_link.serving(migration.store), long_bare))
+            bare_since = {vhost: bare_since.get(vhost, time.monotonic()) for vhost in plan.merge.bare_vhosts}
             plan.findings += migrate_check.connection_risks(plan, migration.rabbit, migration.store, True)
             migration.apply(plan)
             findings, said = [*definition_notes(migration, plan), *outage_risks(plan, migration.rabbit, migration.state),

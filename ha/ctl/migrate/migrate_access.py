@@ -1,4 +1,4 @@
-"""Finds the users of RabbitMQ who could do more through the link's queues and exchanges than they can without them.
+"""Finds the users who could do more through the link's queues and exchanges than they can without them.
 
 RabbitMQ grants access by a queue's name, and checks topic permissions only when a client binds."""
 
@@ -6,14 +6,22 @@ import functools
 import re
 
 from ..topology.definitions import words_of
-from .migrate_brokers import Item, Key, Rabbit, named
+from .migrate_brokers import Broker, Item, Key, Rabbit, named
 from .migrate_entries import GENERATED_NAMES
 from .migrate_findings import Finding, risk
-from .migrate_link import EXCHANGE_PREFIX, PROXY_PREFIX
+from .migrate_link import EXCHANGE_PREFIX, PROXY_PREFIX, objects
 
 ALL_TOPICS = (".*", "^.*", ".*$", "^.*$")
 VERBS = {"read": "get", "write": "send", "configure": "discard"}    # what each permission lets a user do with messages
 FUTURE_NAMES = ("amq.gen-name", *(f"{prefix}name" for prefix in GENERATED_NAMES[1:]))    # of subscribers that can come at any time
+
+
+def taken_names(warren: Broker, state: Item | None) -> list[Finding]:
+    """Warren reserves the names of the link's queues only during a migration. `state` tells which vhosts are being migrated already."""
+    return risk("access", "Warren already has these queues, whose names belong to the link, so their consumers and dead-letter exchanges "
+                          "could get other users' messages; delete them",
+                (named(key) for key in objects(warren, "queues")
+                 if not state or (state["vhosts"] is not None and key[0] not in state["vhosts"])))
 
 
 def access_risks(rabbit: Rabbit, vhosts: set[str], *queues: dict[Key, Item]) -> list[Finding]:

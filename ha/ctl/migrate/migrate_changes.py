@@ -15,6 +15,7 @@ from .migrate_merge import CHANGE, CREATE, DELETE, LEFT_QUEUES_MAX, Change, Merg
 from .migrate_state import Store
 
 NO_NAME = "^$"      # a policy's pattern that matches no queue
+GRANTS = ("users", "permissions")
 CONFLICTS = "changes"   # the kind of risk
 # The HTTP API's path of each kind, and the members that follow it.
 PATHS = {"users": ("users", "name"), "vhosts": ("vhosts", "name"), USER_LIMITS: ("user-limits", "user", "name"),
@@ -42,14 +43,14 @@ def change_warren(call: Call, changes: list[Change], document: Item, settled: Up
     refusals: dict[str, str] = {}
     replaced = [entry for action, entry, _ in changes if action == CHANGE and entry.kind in ("queues", "exchanges")]
     deleted = [entry for action, entry, _ in changes if action == DELETE]
-    # Logins go first, so that no failure of another change leaves them valid.
-    _delete_in_warren(call.api, [*replaced, *(entry for entry in deleted if entry.kind in LOGINS)], refusals)
+    # Grants go first, so that no failure of another change leaves them valid. A topic permission limits them, and goes last.
+    _delete_in_warren(call.api, [*replaced, *(entry for entry in deleted if entry.kind in GRANTS)], refusals)
     if definitions.total_of(document):
         definitions.send(call, document)
     for action, entry, _ in changes:
         if entry.kind == USER_LIMITS and action != DELETE:
             call.api.put(_path(entry), {"value": entry.item["value"]})
-    _delete_in_warren(call.api, [entry for entry in deleted if entry.kind not in LOGINS], refusals)
+    _delete_in_warren(call.api, [entry for entry in deleted if entry.kind not in GRANTS], refusals)
     done = [change for change in changes if change.entry.key not in refusals]
     Store(call).update_base({**settled, **{change.entry.key: change.base for change in done}})
     return [*about(NOTE, "changed in Warren, as on RabbitMQ", _labels(done, CHANGE)),
@@ -123,7 +124,9 @@ def remarks(merge: Merge, is_forward: bool) -> list[Finding]:
                          "other broker reaches them only by bindings and reply_to; delete those copies, or run migrate start",
                    (entry.label() for entry in merge.put_off)),
             *about(NOTE, "RabbitMQ does not list these definitions, but a part of it is down, so they are not deleted in Warren",
-                   (entry.label() for entry in merge.postponed))]
+                   (entry.label() for entry in merge.postponed)),
+            *about(NOTE, "RabbitMQ seems to be deleting these vhosts, because nobody has permissions in them, so Warren keeps their "
+                         "contents for now; if you have only revoked the permissions, run migrate start", merge.vanishing)]
 
 
 def pending(merge: Merge, is_forward: bool) -> list[Item]:

@@ -44,7 +44,7 @@ class Entry:
             bool(self.item["durable"] and not self.item["auto_delete"] and "x-expires" not in (self.item.get("arguments") or {}))
 
     def label(self) -> str:
-        item, kind = self.item, self.kind[:-1].replace("_", " ")
+        item, kind = self.item, "policy" if self.kind == "policies" else self.kind[:-1].replace("_", " ")
         if self.kind == "bindings":
             return (f"binding '{item['routing_key']}' from '{item['source']}' to {item['destination_type']} "
                     f"{named((item['vhost'], item['destination']))}")
@@ -120,7 +120,8 @@ def _parts(kind: str, item: Item) -> list[Item]:
         description, queue_type = values.get("description"), values.get("default_queue_type")
         return [{"description": "" if description in (None, "undefined", "Default virtual host") else description},
                 {"tags": words_of(values.get("tags"))},
-                {"default_queue_type": queue_type if queue_type in ("quorum", "stream") else "classic"}]
+                {"default_queue_type": queue_type if queue_type in ("quorum", "stream") else "classic"},
+                {"protected_from_deletion": bool(values.get("protected_from_deletion"))}]
     if kind in ("queues", "exchanges"):
         return [properties(kind, item)]
     if kind == "policies":

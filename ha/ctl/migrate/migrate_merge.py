@@ -45,6 +45,7 @@ class Following(typing.NamedTuple):
 
     bridged: typing.Collection[str] = ()    # the vhosts whose links bind proxies
     troubled: typing.Collection[Key] = ()   # the queues for which a link reports a problem, such as a proxy that was refused
+    long_bare: typing.Collection[str] = ()  # the vhosts that have been among Merge.bare_vhosts for longer than a deletion takes
 
 
 class Merge:
@@ -75,7 +76,10 @@ class Merge:
         self._present, self._selected = entries_of(warren.whole), entries_of(warren.document)
         for vhost, user in history.granted:
             self._present.pop(fingerprint("permissions", {"vhost": vhost, "user": user}), None)
+        self.bare_vhosts = self._find_bare_vhosts()
+        self.vanishing = self.bare_vhosts - set(following.long_bare) if following else set()    # RabbitMQ seems to be deleting these.
         self._created: set[str] = set()
+        self._carried: set[str] = set()         # changed or deleted in Warren
         self._declared: set[str] = set()        # on RabbitMQ
         for entry in sorted({**self._present, **self._wanted}.values(), key=lambda entry: KINDS.index(entry.kind)):
             self._decide(entry)
@@ -96,6 +100,12 @@ class Merge:
         return [migrate_definitions.describe_clash(entry, self._present[key]) for key, entry in self._wanted.items()
                 if entry.kind in ("queues", "exchanges") and key not in self.reconciled and
                 self._present.get(key, entry).digests != entry.digests]
+
+    def _find_bare_vhosts(self) -> set[str]:
+        """Returns the migrated vhosts in which not even the migration's user has permissions. RabbitMQ begins a deletion in that way."""
+        permitted = {one["vhost"] for one in self.rabbit.whole.get("permissions") or []}
+        return {one["name"] for one in self.rabbit.document["vhosts"]
+                if one["name"] not in permitted and fingerprint("vhosts", one) in self.history.base}
 
     def _decide(self, entry: Entry) -> None:
         key = entry.key
@@ -175,14 +185,20 @@ class Merge:
         elif base is None and self._is_first_copy(theirs):
             self.settled[theirs.key] = theirs.digests
             self.differing.append(ours)
-        elif base is None or any(len(set(three)) == 3 for three in zip(base, theirs.digests, ours.digests)):
+        elif base is None:
             self.conflicts.append(Change(CHANGE, theirs, theirs.digests))
         else:
-            merged = theirs.with_parts([ours.parts[at] if digest == base[at] else theirs.parts[at]
-                                        for at, digest in enumerate(theirs.digests)])
-            if merged.digests != ours.digests:
-                self._carry(Change(CHANGE, merged, theirs.digests), ours)
-                return
+            self._merge_parts(theirs, ours, base)
+
+    def _merge_parts(self, theirs: Entry, ours: Entry, base: list[str]) -> None:
+        """A conflict in one part, such as a password, does not hold up another, such as a revoked tag."""
+        record = [old if len({old, new, own}) == 3 else new for old, new, own in zip(base, theirs.digests, ours.digests)]
+        merged = theirs.with_parts([ours.parts[at] if digest == base[at] else theirs.parts[at] for at, digest in enumerate(record)])
+        if record != theirs.digests:
+            self.conflicts.append(Change(CHANGE, theirs, theirs.digests))
+        if merged.digests != ours.digests:
+            self._carry(Change(CHANGE, merged, record), ours)
+        elif record == theirs.digests:
             if base != theirs.digests:
                 self.settled[theirs.key] = theirs.digests
             self.differing.append(ours)
@@ -201,6 +217,7 @@ class Merge:
             self.protected.append(change)
             return
         self.on_warren.append(change)
+        self._carried.add(ours.key)
 
     def _locks_out(self, change: Change, user: Entry) -> bool:
         """A command on the local socket or with a token has no user of Warren, and then the last administrator is protected."""
@@ -250,7 +267,7 @@ class Merge:
     # --- only Warren has it ---
 
     def _absent_from_rabbitmq(self, ours: Entry, base: list[str]) -> None:
-        if any(key not in self._exported for key in ours.owners()):
+        if ours.vhost in self.vanishing or any(key not in self._exported for key in ours.owners()):
             return      # It is deleted with its vhost, user, queue or exchange, or stays with it.
         if self._deletes_itself(ours):
             return      # RabbitMQ deletes it by itself once its clients have moved.
@@ -272,12 +289,23 @@ class Merge:
                 self.settled[ours.key] = [*base, KEPT]
         elif ours.kind == "queues":
             self.doubtful.append(Change(DELETE, ours, OWN))
-        elif ours.digests != base or self._has_own_parts(ours):
+        elif ours.digests != base or self._has_own_parts(ours) or self._limits_own_permission(ours):
             self.conflicts.append(Change(DELETE, ours, OWN))
         elif ours.kind in TOPOLOGY:
             self.doubtful.append(Change(DELETE, ours, OWN))
         else:
             self._carry(Change(DELETE, ours, None), ours)
+
+    def _limits_own_permission(self, ours: Entry) -> bool:
+        """Returns True for a topic permission whose user keeps another permission in Warren than on RabbitMQ.
+
+        Without the topic permission, that user could do what neither broker has allowed."""
+        if ours.kind != "topic_permissions":
+            return False
+        key = fingerprint("permissions", ours.item)
+        if key not in self._present or key in self._carried:
+            return False
+        return key not in self._exported or self._exported[key].digests != self._present[key].digests
 
     def _may_have_ended_with_exchange(self, topic_permission: Entry) -> bool:
         """RabbitMQ 4 deletes it with its exchange, which stays in Warren. Without it, the user could use every topic there.

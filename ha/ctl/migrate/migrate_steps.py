@@ -214,7 +214,9 @@ class Migration:
         return {one["vhost"] for one in self.rabbit.api.get(path_of("users", OWN_NAME, "permissions"))}
 
     def _grant_on_rabbitmq(self, plan: Plan) -> None:
-        for vhost in set(plan.vhosts) - self.permitted_vhosts():
+        """It goes by the plan's export, because a permission in a vhost that RabbitMQ has begun to delete would hide that."""
+        permitted = {one["vhost"] for one in plan.merge.rabbit.whole["permissions"] if one["user"] == OWN_NAME}
+        for vhost in set(plan.vhosts) - permitted - plan.merge.vanishing:
             self.rabbit.api.put(path_of("permissions", vhost, OWN_NAME), definitions.ALL_PERMISSIONS)
 
     def grant_on_warren(self, vhosts: set[str]) -> None:
