@@ -193,7 +193,7 @@ def test_risks_of_outages():
         "rejecting": {"arguments": {"x-max-length": 5, "x-overflow": "reject-publish"}}, "ring": {"arguments": {"x-max-length": 5}},
         "ticker": {"exclusive": True, "arguments": {"x-max-length": 5}}}.items()}
     assert names(expiry_risks({}, queues)) == [["brief", "by policy"]]
-    assert names(pause_notes(queues)) == [["brief", "by policy", "day", "ring"], ["ticker"]]
+    assert names(pause_notes(queues)) == [["brief", "by policy", "day", "rejecting", "ring"], ["ticker"]]
 
 
 def test_expiries_of_a_running_migration():

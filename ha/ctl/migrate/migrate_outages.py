@@ -32,17 +32,19 @@ def node_risks(rabbit: Rabbit) -> list[Finding]:
 
 
 def pause_notes(on_rabbitmq: dict[Key, Item]) -> list[Finding]:
-    """Names the queues whose own limits can discard messages because the link has paused."""
+    """Names the queues whose own limits can discard messages because the link has paused, or is changing direction."""
     def has_limit(queue: Item, *keys: str) -> bool:
         return not is_stream(queue) and any(migrate_limits.limit_of(queue, key) < math.inf for key in keys)
 
     def drops(queue: Item) -> bool:
         return has_limit(queue, *migrate_limits.LENGTHS) and migrate_limits.drops_head(queue)
 
-    return [*about(NOTE, "while the link is down, the copy of these queues that has no consumer discards messages at its TTL, expiry or "
-                         "length limit",
+    return [*about(NOTE, "while the link is down, or has yet to notice that a consumer has moved, the copy of these queues that has no "
+                         "consumer discards or rejects messages at its TTL, expiry or length limit; raise a limit that is reached "
+                         "within a few seconds",
                    (named(key) for key, queue in on_rabbitmq.items()
-                    if not is_temporary(queue) and (drops(queue) or has_limit(queue, "message-ttl", "expires")))),
+                    if not queue.get("exclusive") and has_limit(queue, *migrate_limits.LENGTHS) or
+                    not is_temporary(queue) and has_limit(queue, "message-ttl", "expires"))),
             *about(NOTE, "RabbitMQ does not let the link count these exclusive queues, so a backlog of the link can exceed their length "
                          "limit if their consumers are slow; move those consumers before or with their publishers",
                    (named(key) for key, queue in on_rabbitmq.items() if queue.get("exclusive") and drops(queue)))]

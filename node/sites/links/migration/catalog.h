@@ -170,6 +170,7 @@ struct known_queue {
     uint64_t used_ms;             /* when a message last named it in reply-to */
     uint64_t client_ms;           /* of the last sign that an application uses it */
     uint64_t touched_ms;          /* until when the link may have renewed the expiry on RabbitMQ */
+    uint64_t watched_until_ms;    /* See count_watch(). */
     char *problem;                /* why one of the link's objects for it is missing; or NULL */
 };
 

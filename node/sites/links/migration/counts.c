@@ -3,7 +3,13 @@
 #include "base/u64.h"
 #include "node/sites/links/migration/migration_internal.h"
 
-enum { FRESH_MS = 2500 };
+enum {
+    FRESH_MS = 2500,
+    SHORT_MESSAGES = 10000, /* A queue is short if it has a limit of at most so many messages, ... */
+    SHORT_BYTES = 16 << 20, /* ... or bytes. */
+    WATCH_PERIOD_MS = 10,   /* unless a broker would get more than MIGRATION_COUNTS_PER_S requests */
+    WATCH_AFTER_MS = 1000,  /* A flow may have to wait for the opposite one, and each count lets it try again. */
+};
 
 static uint64_t period_ms(const struct migration *m, enum migration_side side)
 {
@@ -36,7 +42,7 @@ static void on_found(struct queue_side *s, const struct control_reply *reply)
         catalog_set_presence(s, has_partner ? PRESENCE_LASTING : PRESENCE_TEMPORARY, reply->sent_ms);
     s->known_ms = reply->sent_ms;
     s->misses = 0;
-    if (reply->code || s->is_reported) return;
+    if (reply->code || (s->is_reported && !count_is_watched(s->queue))) return;
     if (s->flow_changes == UINT64_MAX || s->flow_changes != changes_of(s->flow)) return;
     bool counts_link = s->flow && s->flow->is_consuming && reply->consumers;
     count_record(s, reply->messages, reply->consumers - counts_link, reply->sent_ms);
@@ -89,6 +95,31 @@ void count_queue_if_due(struct queue_side *s, unsigned periods)
     uint64_t wait_ms =
         u64_max(periods * period_ms(m, s->side), u64_min((uint64_t)s->misses * MIGRATION_COUNT_MS, MIGRATION_KEEP_MS));
     if (!s->asked_ms || m->now_ms >= s->asked_ms + wait_ms) count_queue(s, false);
+}
+
+static bool is_short(const struct queue_limits *limits)
+{
+    return limits->is_known && (limits->length <= SHORT_MESSAGES || limits->bytes <= SHORT_BYTES);
+}
+
+void count_watch(struct known_queue *q)
+{
+    const struct migration *m = q->migration;
+    bool may_fill = queue_is_pair(q) && (is_short(&q->at[MIGRATION_RABBITMQ].limits) || is_short(&q->at[MIGRATION_WARREN].limits));
+    if (may_fill && direction_may_change(&q->direction, m->now_ms)) q->watched_until_ms = m->now_ms + WATCH_AFTER_MS;
+    for (struct queue_side *s = q->at; count_is_watched(q) && s < q->at + MIGRATION_SIDES; s++)
+        if (!s->misses && !expiry_is_awaited(s) && m->now_ms >= s->asked_ms + count_watch_period_ms(m))
+            count_queue(s, true);
+}
+
+bool count_is_watched(const struct known_queue *q)
+{
+    return q->migration->now_ms < q->watched_until_ms;
+}
+
+uint64_t count_watch_period_ms(const struct migration *m)
+{
+    return u64_max(WATCH_PERIOD_MS, m->watched_queues * 1000 / MIGRATION_COUNTS_PER_S);
 }
 
 bool count_is_fresh(const struct queue_side *s, uint64_t after_ms)

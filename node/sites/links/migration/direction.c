@@ -9,6 +9,17 @@ bool direction_has_reader(const struct direction *d, enum migration_side side, u
     return use->consumers || (use->polled_ms && now_ms < use->polled_ms + DIRECTION_POLL_MS);
 }
 
+static bool was_just_read(const struct direction *d, uint64_t now_ms)
+{
+    return d->read_ms && now_ms < d->read_ms + DIRECTION_GRACE_MS;
+}
+
+bool direction_may_change(const struct direction *d, uint64_t now_ms)
+{
+    return was_just_read(d, now_ms) &&
+           direction_has_reader(d, MIGRATION_RABBITMQ, now_ms) == direction_has_reader(d, MIGRATION_WARREN, now_ms);
+}
+
 static struct direction_choice share(const struct direction *d)
 {
     for (enum migration_side from = 0; from < MIGRATION_NEITHER; from++)
@@ -22,8 +33,7 @@ static struct direction_choice share(const struct direction *d)
 static struct direction_choice go_home(const struct direction *d, uint64_t now_ms)
 {
     bool has_limits = d->at[MIGRATION_RABBITMQ].has_limits || d->at[MIGRATION_WARREN].has_limits;
-    bool is_recent = d->read_ms && now_ms < d->read_ms + DIRECTION_GRACE_MS;
-    if (d->home == MIGRATION_NEITHER || is_recent || (has_limits && !d->was_consumed))
+    if (d->home == MIGRATION_NEITHER || was_just_read(d, now_ms) || (has_limits && !d->was_consumed))
         return (struct direction_choice){PACE_NONE};
     return (struct direction_choice){PACE_BACKLOG, migration_other(d->home)};
 }

@@ -50,6 +50,8 @@ struct direction_choice {
 };
 
 bool direction_has_reader(const struct direction *d, enum migration_side side, uint64_t now_ms);
+/* Returns true if both brokers have readers, or the last one has just left. That is how a move of readers begins. */
+bool direction_may_change(const struct direction *d, uint64_t now_ms);
 /* Returns what to move at present, and updates the home. */
 struct direction_choice direction_choose(struct direction *d, uint64_t now_ms);
 /* Begins a batch, and returns its size, which depends on how soon the last one was consumed. */

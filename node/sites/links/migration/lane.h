@@ -144,6 +144,9 @@ void flow_skip_routed(struct flow *f, bool skips);
 void flow_poll(struct flow *f);
 /* Says that the source queue has ready messages. Call it before flow_start(). */
 void flow_expect_backlog(struct flow *f);
+/* Omits the next look over AMQP 1.0 (lane_reading.h), unless there is a sign of that protocol. A look can take a second,
+ * in which the source queue fills. Call it before flow_start(). */
+void flow_skip_look(struct flow *f);
 /* Says how often a message can be returned to the source queue without being dropped. At first, there is no limit. */
 void flow_set_delivery_limit(struct flow *f, uint64_t limit);
 /* Asks for a turn at this time. It is meant for the addresser, which must repeat it in each turn. */

@@ -79,6 +79,11 @@ static bool expects_amqp10(const struct flow *f)
     return f->reading.has_amqp10 || (l->reading.seen_ms && l->now_ms < l->reading.seen_ms + EVIDENCE_MS);
 }
 
+void flow_skip_look(struct flow *f)
+{
+    if (f->reading.step == READING_FIRST && !expects_amqp10(f)) trust(f);
+}
+
 static void note_amqp10(struct flow *f)
 {
     f->reading.has_amqp10 = true;

@@ -91,11 +91,12 @@ static bool is_unused_queue(const struct known_queue *q)
 static void review(struct migration *m)
 {
     struct catalog *c = &m->catalog;
-    size_t proxy_count = 0;
+    size_t proxy_count = 0, watched_queues = 0;
     memset(m->counting_queues, 0, sizeof m->counting_queues);
     LIST_FOR_SAFE(&c->queue_list, link) {
         struct known_queue *q = LIST_ITEM(link, struct known_queue, link);
         pair_steer(q);
+        watched_queues += count_is_watched(q);
         for (struct queue_side *s = q->at; s < q->at + MIGRATION_SIDES; s++) {
             proxy_steer(s);
             proxy_count += s->proxy.exists || s->proxy.is_busy;
@@ -103,6 +104,7 @@ static void review(struct migration *m)
         if (is_unused_queue(q)) catalog_forget_queue(c, q);
     }
     m->proxy_count = proxy_count;
+    m->watched_queues = watched_queues;
     memcpy(m->counted_queues, m->counting_queues, sizeof m->counted_queues);
     bridging_begin(m);
     LIST_FOR(&c->queue_list, link) bridging_note_consumer(LIST_ITEM(link, struct known_queue, link));
@@ -113,7 +115,8 @@ static void review(struct migration *m)
     }
     uint64_t reviewed = c->queues.count + c->bindings.count;
     m->early_review_ms = m->now_ms + reviewed / MIGRATION_EARLY_REVIEWS_PER_MS;
-    m->review_ms = m->now_ms + u64_max(MIGRATION_REVIEW_MS, reviewed / MIGRATION_REVIEWS_PER_MS);
+    uint64_t pause_ms = watched_queues ? u64_min(count_watch_period_ms(m), MIGRATION_REVIEW_MS) : MIGRATION_REVIEW_MS;
+    m->review_ms = m->now_ms + u64_max(pause_ms, reviewed / MIGRATION_REVIEWS_PER_MS);
 }
 
 void migration_turn(struct migration *m, uint64_t now_ms)

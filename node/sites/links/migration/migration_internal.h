@@ -70,6 +70,7 @@ struct migration {
     uint64_t early_review_ms; /* Not even a new binding brings a review before this time. */
     /* How many queues the last pass and the present one have wanted to count. */
     size_t counted_queues[MIGRATION_SIDES], counting_queues[MIGRATION_SIDES];
+    size_t watched_queues; /* in the last pass; see count_watch() */
     size_t proxy_count;
     uint64_t quorum_ms;  /* when the allowance for new quorum proxies will be full again */
     bool is_new;         /* No node has saved its homes. */
@@ -162,6 +163,13 @@ bool exchange_require(const struct known_binding *b);
 void count_queue(struct queue_side *s, bool is_urgent);
 /* The same if the last request is older than `periods` times the usual interval. */
 void count_queue_if_due(struct queue_side *s, unsigned periods);
+/* Counts both copies of a short queue many times a second while its readers may be changing brokers. The copy that loses
+ * its readers would otherwise reach its limit before the link empties it. */
+void count_watch(struct known_queue *q);
+/* Returns true while count_watch() does so. */
+bool count_is_watched(const struct known_queue *q);
+/* Returns the time between two such counts. */
+uint64_t count_watch_period_ms(const struct migration *m);
 /* Returns true if the queue's counts are recent, and were taken after `after_ms`. */
 bool count_is_fresh(const struct queue_side *s, uint64_t after_ms);
 /* Records counts, which exclude the link's own consumer. */

@@ -48,6 +48,7 @@ static bool may_continue(const struct queue_side *s, struct direction_choice cho
     const struct flow *f = s->flow;
     uint64_t now_ms = q->migration->now_ms;
     if (!queue_is_pair(q)) return false;
+    if (choice.pace == PACE_ALWAYS && choice.from != s->side) return false;
     if (f->quota != FLOW_UNLIMITED) return now_ms < q->direction.batch_ms + BATCH_TIME_MS && !q->migration->is_stopping;
     if (choice.from != s->side) return false;
     return choice.pace == PACE_ALWAYS ||
@@ -78,11 +79,18 @@ static uint64_t delivery_limit_of(const struct queue_side *s)
     return other ? u64_min(other - 1, QUEUE_DEFAULT_DELIVERY_LIMIT) : QUEUE_DEFAULT_DELIVERY_LIMIT;
 }
 
+static void require_flow(struct queue_side *s)
+{
+    struct known_queue *q = s->queue;
+    if (!s->flow) s->flow = flow_create(&q->migration->lanes[s->side], q->name, q->name, s);
+}
+
 static void start(struct known_queue *q, struct direction_choice choice)
 {
     struct migration *m = q->migration;
     struct queue_side *s = &q->at[choice.from];
-    if (!s->flow) s->flow = flow_create(&m->lanes[choice.from], q->name, q->name, s);
+    require_flow(s);
+    if (count_is_watched(q)) flow_skip_look(s->flow);
     s->was_taken_from = true;
     flow_set_delivery_limit(s->flow, delivery_limit_of(s));
     if (q->direction.at[choice.from].ready) flow_expect_backlog(s->flow);
@@ -136,10 +144,12 @@ void pair_steer(struct known_queue *q)
         struct queue_side *s = &q->at[side];
         if (s->flow) flow_set_delivery_limit(s->flow, delivery_limit_of(s));
         if (is_running(s) && !may_continue(s, choice)) flow_stop(s->flow);
-        if (!s->is_counting) pair_retire_flow(&s->flow, q->migration->now_ms);
+        if (count_is_watched(q)) require_flow(s); /* Its lane connects in advance. */
+        else if (!s->is_counting) pair_retire_flow(&s->flow, q->migration->now_ms);
     }
     if (choice.pace != PACE_NONE && queue_is_pair(q) && !is_running(&q->at[choice.from]) && may_start(q, choice))
         start(q, choice);
     CHECK(!is_running(&q->at[MIGRATION_RABBITMQ]) || !is_running(&q->at[MIGRATION_WARREN]));
+    count_watch(q);
     request_counts(q, choice);
 }

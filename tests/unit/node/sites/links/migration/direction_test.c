@@ -41,6 +41,27 @@ static void a_queue_with_limits_needs_a_known_reader(void **state)
     assert_choice(&d, 100000, PACE_BACKLOG, MIGRATION_WARREN);
 }
 
+static bool may_change(struct direction *d, uint32_t on_rabbitmq, uint32_t in_warren, uint64_t now_ms)
+{
+    d->at[MIGRATION_RABBITMQ].consumers = on_rabbitmq;
+    d->at[MIGRATION_WARREN].consumers = in_warren;
+    direction_choose(d, now_ms);
+    return direction_may_change(d, now_ms);
+}
+
+static void a_move_begins_with_an_overlap_or_a_gap(void **state)
+{
+    (void)state;
+    struct direction d = {0};
+    assert_false(may_change(&d, 0, 0, 1000));
+    assert_false(may_change(&d, 1, 0, 2000));
+    assert_true(may_change(&d, 1, 1, 3000));
+    assert_true(may_change(&d, 1, 1, 100000));
+    assert_false(may_change(&d, 0, 1, 101000));
+    assert_true(may_change(&d, 0, 0, 102000));
+    assert_false(may_change(&d, 0, 0, 101000 + DIRECTION_GRACE_MS));
+}
+
 /* Runs a queue with readers on both brokers for `seconds`, and returns how many messages have crossed. */
 static uint64_t share(uint64_t ready[static MIGRATION_SIDES], const uint64_t rates[static MIGRATION_SIDES],
                       unsigned seconds)
@@ -88,6 +109,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(messages_go_to_the_last_reader),
         cmocka_unit_test(a_queue_with_limits_needs_a_known_reader),
+        cmocka_unit_test(a_move_begins_with_an_overlap_or_a_gap),
         cmocka_unit_test(a_backlog_is_shared_without_circling),
         cmocka_unit_test(idle_readers_get_most_of_a_backlog),
     };
