@@ -106,7 +106,7 @@ static void start(struct runner *r, const struct plan_item *item)
     struct migration_identity identity = {worker_identity(item, &r->worker_host), item->progress, item->hold};
     w->runner = r;
     plan_add_copy(&w->plan, item);
-    w->host = (struct migration_host){w, on_connect, on_disconnect, &r->budget};
+    w->host = (struct migration_host){w, on_connect, on_disconnect, &r->budget, &r->migrations.watching_links};
     w->migration = migration_create(&d, &identity, &w->host, now_of(r));
     w->homes = item->progress ? hash_slice(slice_str(item->progress)) : 0;
     w->timer = loop_timer_open(r->worker_host.loop, turn, w);

@@ -42,6 +42,7 @@ struct migrations {
     uint64_t nodes;                 /* as of the last turn */
     struct loop_timer *quick_timer; /* for the turns in between, while clients are binding; or NULL */
     uint64_t quick_until_ms;
+    size_t watching_links; /* See struct migration_host. */
     /* migration_watch.c */
     uint64_t topology_index, list_ms, count_ms, polls_ms;
     uint64_t early_list_ms; /* Not even a new binding brings a listing before this time. */

@@ -139,6 +139,7 @@ struct queue_side {
     bool is_counting;
     bool needs_count;              /* A listing or a publish suggests that its last count is outdated. */
     uint64_t enqueued;             /* on Warren: the total of its messages */
+    uint64_t enqueued_ms;          /* when a report last showed a new message */
     uint64_t asked_ms, counted_ms; /* when the last request was made, and the last one sent that gave usable counts */
     uint64_t flow_changes;         /* of `flow` at that request; UINT64_MAX: it was not steady */
     uint64_t missed_ms;            /* when the last request was sent that did not find it */

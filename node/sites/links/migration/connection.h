@@ -14,6 +14,7 @@ struct migration_host {
     void *(*connect)(void *self, struct client *client, const struct client_uri *uri);
     void (*disconnect)(void *self, void *handle);
     struct relay_budget *budget;
+    size_t *watching_links; /* how many links of the node are watching queues; they keep it up to date */
 };
 
 /* How to reach one broker. Everything is borrowed for the lifetime of its connections. */

@@ -9,6 +9,7 @@ enum {
     SHORT_BYTES = 16 << 20, /* ... or bytes. */
     WATCH_PERIOD_MS = 10,   /* unless a broker would get more than MIGRATION_COUNTS_PER_S requests */
     WATCH_AFTER_MS = 1000,  /* A flow may have to wait for the opposite one, and each count lets it try again. */
+    WATCH_IDLE_MS = 30000,  /* without a new message, until Warren's copy is idle */
 };
 
 static uint64_t period_ms(const struct migration *m, enum migration_side side)
@@ -89,12 +90,15 @@ void count_queue(struct queue_side *s, bool is_urgent)
 }
 
 /* RabbitMQ logs every refusal, so a queue that it does not find is asked for less and less often. */
+static bool is_due(const struct queue_side *s, uint64_t interval_ms)
+{
+    uint64_t wait_ms = u64_max(interval_ms, u64_min((uint64_t)s->misses * MIGRATION_COUNT_MS, MIGRATION_KEEP_MS));
+    return !s->asked_ms || s->queue->migration->now_ms >= s->asked_ms + wait_ms;
+}
+
 void count_queue_if_due(struct queue_side *s, unsigned periods)
 {
-    struct migration *m = s->queue->migration;
-    uint64_t wait_ms =
-        u64_max(periods * period_ms(m, s->side), u64_min((uint64_t)s->misses * MIGRATION_COUNT_MS, MIGRATION_KEEP_MS));
-    if (!s->asked_ms || m->now_ms >= s->asked_ms + wait_ms) count_queue(s, false);
+    if (is_due(s, periods * period_ms(s->queue->migration, s->side))) count_queue(s, false);
 }
 
 static bool is_short(const struct queue_limits *limits)
@@ -102,14 +106,24 @@ static bool is_short(const struct queue_limits *limits)
     return limits->is_known && (limits->length <= SHORT_MESSAGES || limits->bytes <= SHORT_BYTES);
 }
 
+/* A count in Warren writes to the queue's log, which an idle queue must not do for days. The host's reports are free. */
+static bool reports_suffice(const struct queue_side *s)
+{
+    const struct known_queue *q = s->queue;
+    uint64_t now_ms = q->migration->now_ms;
+    return s->is_reported && now_ms >= s->enqueued_ms + WATCH_IDLE_MS && direction_has_reader(&q->direction, s->side, now_ms);
+}
+
 void count_watch(struct known_queue *q)
 {
     const struct migration *m = q->migration;
     bool may_fill = queue_is_pair(q) && (is_short(&q->at[MIGRATION_RABBITMQ].limits) || is_short(&q->at[MIGRATION_WARREN].limits));
     if (may_fill && direction_may_change(&q->direction, m->now_ms)) q->watched_until_ms = m->now_ms + WATCH_AFTER_MS;
+    /* If replies are slow, each of these queues always has a request. Urgent ones must leave a channel for the others. */
+    bool is_urgent = m->watched_queues < CONTROL_CHANNELS;
     for (struct queue_side *s = q->at; count_is_watched(q) && s < q->at + MIGRATION_SIDES; s++)
-        if (!s->misses && !expiry_is_awaited(s) && m->now_ms >= s->asked_ms + count_watch_period_ms(m))
-            count_queue(s, true);
+        if (!expiry_is_awaited(s) && !reports_suffice(s) && is_due(s, count_watch_period_ms(m)))
+            count_queue(s, is_urgent);
 }
 
 bool count_is_watched(const struct known_queue *q)
@@ -117,9 +131,17 @@ bool count_is_watched(const struct known_queue *q)
     return q->migration->now_ms < q->watched_until_ms;
 }
 
+void count_set_watched_queues(struct migration *m, size_t queues)
+{
+    size_t *links = m->endpoints[MIGRATION_WARREN].host->watching_links;
+    *links = *links - (m->watched_queues > 0) + (queues > 0);
+    m->watched_queues = queues;
+}
+
 uint64_t count_watch_period_ms(const struct migration *m)
 {
-    return u64_max(WATCH_PERIOD_MS, m->watched_queues * 1000 / MIGRATION_COUNTS_PER_S);
+    size_t links = *m->endpoints[MIGRATION_WARREN].host->watching_links;
+    return u64_max(WATCH_PERIOD_MS, links * m->watched_queues * 1000 / MIGRATION_COUNTS_PER_S);
 }
 
 bool count_is_fresh(const struct queue_side *s, uint64_t after_ms)

@@ -52,6 +52,7 @@ void migration_destroy(struct migration *m)
     mem_free(m->outbox.problem);
     catalog_close(&m->catalog);
     charge_catalog(m, 0);
+    count_set_watched_queues(m, 0);
     homes_close(m);
     client_uri_close(&m->local);
     migration_definition_close(&m->definition);
@@ -104,7 +105,7 @@ static void review(struct migration *m)
         if (is_unused_queue(q)) catalog_forget_queue(c, q);
     }
     m->proxy_count = proxy_count;
-    m->watched_queues = watched_queues;
+    count_set_watched_queues(m, watched_queues);
     memcpy(m->counted_queues, m->counting_queues, sizeof m->counted_queues);
     bridging_begin(m);
     LIST_FOR(&c->queue_list, link) bridging_note_consumer(LIST_ITEM(link, struct known_queue, link));
@@ -239,6 +240,7 @@ void migration_report_counts(struct migration *m, struct slice queue, const stru
     /* With a short TTL, messages are gone before a report shows them. */
     struct queue_side *remote = queue_other_side(s);
     remote->needs_count |= counts->has_limits && counts->enqueued != s->enqueued && !expiry_is_awaited(remote);
+    if (counts->enqueued != s->enqueued) s->enqueued_ms = now_ms;
     s->enqueued = counts->enqueued;
 }
 

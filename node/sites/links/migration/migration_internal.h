@@ -168,7 +168,9 @@ void count_queue_if_due(struct queue_side *s, unsigned periods);
 void count_watch(struct known_queue *q);
 /* Returns true while count_watch() does so. */
 bool count_is_watched(const struct known_queue *q);
-/* Returns the time between two such counts. */
+/* Records how many queues the link is watching. */
+void count_set_watched_queues(struct migration *m, size_t queues);
+/* Returns the time between two such counts. The links of a node that watch queues divide MIGRATION_COUNTS_PER_S equally. */
 uint64_t count_watch_period_ms(const struct migration *m);
 /* Returns true if the queue's counts are recent, and were taken after `after_ms`. */
 bool count_is_fresh(const struct queue_side *s, uint64_t after_ms);
