@@ -1,6 +1,6 @@
 /* Decides when a flow to RabbitMQ must give up the caution that keeps its order (pipelining.c).
  *
- * One message per round trip can be far less than an application sends. Its backlog in Warren would then grow for good, or
+ * One message per round trip can be far less than an application sends. Its backlog in Warren would then keep growing, or
  * reach a limit and lose messages. So a flow hurries if its publishers keep it from catching up although RabbitMQ refuses
  * nothing. A backlog without publishers keeps its order, and so does one that a slow consumer causes.
  *
