@@ -18,6 +18,7 @@ from test_disk import flip_bit
 from test_http_tags import make_user
 from test_jms import browse
 from test_repair import LONG_QUEUE, damage_page_indexes
+from test_scrub import integrity
 from test_stream_protocol import read, settings
 
 PATH = "/cluster/damaged-messages"
@@ -387,6 +388,7 @@ def test_index_with_a_gap_is_repaired():
         discard(cluster, listed(cluster, "stream")[0])
         check_damage_ends(cluster, 0)
         node = cluster.nodes[2]
+        kit.wait_for("the first pass ends, so that it cannot find the next damage", lambda: not integrity(node)["scrub"]["request_running"])
         index, = (node.dir / "data").glob("groups/*/run-*.index")
         content = index.read_bytes()
         with open(index, "r+b") as file:
