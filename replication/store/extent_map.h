@@ -9,9 +9,9 @@
 #include "replication/sys/fs.h"
 
 enum {
-    EXTENT_SIZE = 64,     /* of a record, which therefore never spans two sectors */
-    EXTENT_HEAD_MAX = 32, /* bytes */
-    EXTENT_WINDOW = 64,   /* records that are read at once */
+    EXTENT_SIZE = 128,    /* of a record, which therefore never spans two sectors */
+    EXTENT_HEAD_MAX = 96, /* bytes; the header of a Kafka batch has 61 */
+    EXTENT_WINDOW = 32,   /* records that are read at once */
 };
 
 /* A record, as it is in the file. The range consists of a head, which is in the record, and a body. */

@@ -288,13 +288,13 @@ bool loans_choose(struct store *store, const struct loan_request *request, struc
 {
     struct loans *loans = &store->loans;
     uint32_t size = request->body.size;
+    CHECK(request->head.size <= EXTENT_HEAD_MAX);
     bool is_large = loans->log && !loans->cannot_link && size >= body_bytes_min(loans);
     uint64_t position = is_large ? find_position(loans, request->body, &size) : 0;
     if (!position) {
         note_small_body(density_for(loans, request), request->queue);
         return false;
     }
-    CHECK(request->head.size <= EXTENT_HEAD_MAX);
     if (!(is_wanted(loans, request, position) || loans->bounds.borrows_all) || loans_lack_space(store)) return false;
     add_ranges(store, request, list);
     loans->figures.queue_bodies += request->file.is_segment;

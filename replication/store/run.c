@@ -150,7 +150,7 @@ static void add(struct run *r, const struct run_line *line)
 static void try_borrowing(struct run *r, struct slice head, struct part body)
 {
     struct loan_request request = {{.number = r->number}, r->queue, r->size, head, body};
-    if (head.size <= EXTENT_HEAD_MAX) loans_choose(r->store, &request, &r->filling.borrowed);
+    loans_choose(r->store, &request, &r->filling.borrowed);
 }
 
 void run_append(struct run *r, const struct run_line *line, struct part data)

@@ -103,7 +103,8 @@ void run_append(struct run *r, const struct run_line *line, struct part data);
 /* One message that lies alone: `line` counts its size in an entry, which is RUN_ENTRY_HEAD bytes more. */
 enum { RUN_ENTRY_HEAD = 4 };
 void run_append_message(struct run *r, const struct run_line *line, struct part message);
-/* Like run_append(), for data that consists of `head`, which is copied, and `rest`. */
+/* Like run_append(), for data that consists of `head` and `rest`. The head is copied, and has at most
+ * EXTENT_HEAD_MAX bytes. */
 void run_append_with_head(struct run *r, const struct run_line *line, struct slice head, struct part rest);
 void run_drop(struct run *r);           /* its bytes are freed at once, also while the manifest still names it */
 /* Drops a run whose messages are still needed, and are in another run now. Its files stay whole for as long as a manifest

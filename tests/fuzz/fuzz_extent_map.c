@@ -24,7 +24,7 @@ static void write_map(struct fs *fs, struct reader *r)
         *extent = (struct mapped_extent){.at = reader_le16(r) / 8};
         extent->size = reader_u8(r) * 4U;
         extent->offset = reader_le16(r) / 8;
-        extent->head_size = reader_u8(r) / 4;
+        extent->head_size = reader_u8(r) / 2;
         uint8_t flags = reader_u8(r);
         extent->is_own = flags & 1;
         extent->loan = flags >> 7;

@@ -9,7 +9,7 @@ import os
 import pathlib
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import kit
@@ -73,8 +73,11 @@ def cut(*nodes: Node) -> None:
 
 
 @contextlib.contextmanager
-def cluster(nodes: int, settings: dict[str, Any]) -> Iterator[Cluster]:
-    """As kit.cluster(). It moves the test to its own mount namespace, so that no mount or loop device outlives the test."""
+def cluster(nodes: int, settings: dict[str, Any], prepare: Callable[[Cluster], None] = lambda _: None) -> Iterator[Cluster]:
+    """As kit.cluster(), and calls `prepare` before the start.
+
+    It moves the test to its own mount namespace, so that no mount or loop device outlives the test.
+    """
     if not shutil.which("mkfs.ext4") or not os.access("/dev/loop-control", os.W_OK) or ctypes.CDLL(None).unshare(CLONE_NEWNS):
         raise kit.Skip("a power failure needs root, loop devices and mkfs.ext4")
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
@@ -84,6 +87,7 @@ def cluster(nodes: int, settings: dict[str, Any]) -> Iterator[Cluster]:
             disk.mount()
             mounts.callback(disk.unmount)
         mounts.callback(made.stop)
+        prepare(made)
         with kit.explained(made):
             kit.start(made, *made.nodes, timeout=kit.READY_TIMEOUT * kit.busyness())
             yield made

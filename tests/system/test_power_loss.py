@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+import kafka_kit
 import kit
 import power
 from backup_kit import ctl
@@ -14,6 +15,7 @@ from test_write_once import MIB, SETTINGS, bodies_for, links
 
 REPAIRS = ("file_damaged", "file_corrected", "replica rebuilding", "data_moved_aside")    # Peers would hide a node's loss.
 WINDOW, END = 8, b"end"
+SMALL_LOG = {**SETTINGS, "wal.file_size": "4MiB", "wal.size": "8MiB", "scrub.rate": "1GiB"}
 
 
 def inodes(paths):
@@ -29,9 +31,19 @@ def kept_only_by_links(node):
     return inodes(links(node)) - inodes(node.dir.glob("data/shard-*/log/*.wal"))
 
 
+def send_until_borrowed(cluster, send):
+    before = {node: inodes(links(node)) for node in cluster.nodes}
+    kit.wait_for("every node has borrowed a file that its log has dropped",
+                 lambda: send(WINDOW) or all(kept_only_by_links(node) - before[node] for node in cluster.nodes), interval=0)
+
+
+def check_nothing_was_repaired(cluster):
+    ctl(cluster.nodes[0], "scrub", "--all-nodes")
+    assert not [(node.name, event) for node in cluster.nodes for event in REPAIRS if event in kit.read_log(node)]
+
+
 def publish_and_cut(cluster, kind, bodies, extra_count):
     """Cuts the power with publishes in flight, once every node depends on a new link. Returns the confirmed messages."""
-    before = {node: inodes(links(node)) for node in cluster.nodes}
     connection = kit.connect(cluster.nodes[0])
     publisher = kit.Publisher(connection)
 
@@ -40,8 +52,7 @@ def publish_and_cut(cluster, kind, bodies, extra_count):
             publisher.send(kind, body)
             publisher.settle(WINDOW, kit.PATIENCE * kit.busyness())
 
-    kit.wait_for("every node has borrowed a file that its log has dropped",
-                 lambda: send(WINDOW) or all(kept_only_by_links(node) - before[node] for node in cluster.nodes), interval=0)
+    send_until_borrowed(cluster, send)
     send(extra_count)
     power.cut(*cluster.nodes)
     with contextlib.suppress(*kit.LOSSES):
@@ -65,7 +76,7 @@ def drill(nodes, kind, size, rounds):
             yield sent[-1]
 
     source = bodies()
-    with power.cluster(nodes, {**SETTINGS, "wal.file_size": "4MiB", "wal.size": "8MiB", "scrub.rate": "1GiB"}) as cluster:
+    with power.cluster(nodes, SMALL_LOG) as cluster:
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, kind, arguments=STREAM if kind == "stream" else {})
         for _ in range(rounds):
@@ -79,8 +90,7 @@ def drill(nodes, kind, size, rounds):
         assert received == [body for body in sent if body in arrived], "messages are changed, duplicated or reordered"
         for node in cluster.nodes:
             kit.wait_for(f"{node.name} has all messages", lambda: kit.has_all(node, kind))
-        ctl(cluster.nodes[0], "scrub", "--all-nodes")
-        assert not [(node.name, event) for node in cluster.nodes for event in REPAIRS if event in kit.read_log(node)]
+        check_nothing_was_repaired(cluster)
 
 
 @pytest.mark.limit(300)
@@ -93,6 +103,28 @@ def test_stream_on_three_nodes():
 def test_queue_on_a_single_node():
     """A growing queue keeps its borrowed messages without the help of a peer"""
     drill(1, "queue", 256 << 10, rounds=2)
+
+
+@pytest.mark.limit(300)
+def test_kafka_topic():
+    """The acknowledged records of a topic keep their offsets and checksums"""
+    sent = []
+
+    def send(count):
+        bodies = bodies_for(len(sent), count, 100_000)
+        kafka_kit.produce(cluster.kafka, "events", bodies, enable_idempotence=False)
+        sent.extend(bodies)
+
+    with power.cluster(1, SMALL_LOG, kafka_kit.serve) as cluster:
+        kafka_kit.create_topic(cluster.kafka, "events", config={"message.timestamp.type": "LogAppendTime"})
+        for _ in range(2):
+            send_until_borrowed(cluster, send)
+            send(random.randrange(1, 40))
+            power.cut(*cluster.nodes)
+            kit.start(cluster, *cluster.nodes, timeout=kit.READY_TIMEOUT * kit.busyness())
+        records = kafka_kit.read(cluster.kafka, "events", len(sent), check_crcs=True)
+        assert [(record.offset(), record.value()) for record in records] == list(enumerate(sent)), "the records"
+        check_nothing_was_repaired(cluster)
 
 
 @pytest.mark.long

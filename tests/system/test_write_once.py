@@ -8,6 +8,9 @@ import re
 import shutil
 import subprocess
 
+import pytest
+
+import kafka_kit
 import kit
 from test_damaged_files import STREAM, damage, damaged_files, read_all
 from test_disk import flip_bit
@@ -54,6 +57,23 @@ def test_stream_survives_a_kill_of_all_nodes():
 def test_queue_survives_a_kill_of_all_nodes():
     """The same holds for a growing queue whose messages are replicated in fragments"""
     check_survives_a_kill_of_all_nodes("queue", MIB + 1000)
+
+
+@pytest.mark.parametrize("timestamps", ["CreateTime", "LogAppendTime"])
+def test_kafka_batches(timestamps):
+    """Kafka's batches are borrowed too, and the header that the node has changed passes the client's checksum"""
+    bodies = bodies_for(0, 640, 64 << 10)
+    with kafka_kit.kafka_cluster(settings=SETTINGS) as cluster:
+        node = cluster.nodes[0]
+        kafka_kit.create_topic(cluster.kafka, "events", config={"message.timestamp.type": timestamps})
+        kafka_kit.produce(cluster.kafka, "events", bodies)
+        kit.wait_for("the node has borrowed from its log", lambda: len(links(node)) > 2)
+        own_bytes = sum(path.stat().st_blocks * 512 for path in node.dir.glob("data/groups/*/run-*.data"))
+        assert own_bytes < sum(map(len, bodies)) / 2, "the bytes that were written again"
+        kit.kill(node)
+        kit.start(cluster, node)
+        records = kafka_kit.read(cluster.kafka, "events", len(bodies), check_crcs=True)
+        assert [(record.offset(), record.value()) for record in records] == list(enumerate(bodies)), "the records"
 
 
 def test_damaged_link_is_repaired_and_sent_to_a_lagging_replica():
