@@ -12,9 +12,11 @@ enum {
     THROTTLED_BYTES_MIN = 32 << 10, /* of a reply */
     THROTTLED_BYTES_PER_MS = 64 << 10,
     THROTTLE_BURST_MS = 16, /* A reader that keeps up need not wait after a large batch. */
-    THROTTLE_WAIT_MAX_MS = 100,
-    READER_PAUSE_MS = 1000, /* What was published during a longer pause is a backlog. */
+    THROTTLE_REPLY_MAX_MS = 100, /* that one reply costs */
+    THROTTLE_WAIT_MAX_MS = 500,  /* The readers of a connection wait for each other's replies too. */
+    READER_PAUSE_MS = 1000,      /* What was published during a longer pause is a backlog. */
 };
+_Static_assert(THROTTLE_WAIT_MAX_MS < READER_PAUSE_MS, "a throttled reader must still gain on the publishers");
 
 struct readers {
     struct map_u64 by_key;
@@ -199,7 +201,8 @@ static void throttle(struct client_reader *r, uint64_t bytes)
     struct broker_connection *c = r->channel->connection;
     if (bytes < THROTTLED_BYTES_MIN || !foreground_is_active(c->broker->params.foreground)) return;
     uint64_t from_ms = r->posted_ms - u64_min(r->posted_ms, THROTTLE_BURST_MS);
-    uint64_t clock = u64_max(c->read_clock, from_ms * THROTTLED_BYTES_PER_MS) + bytes;
+    uint64_t cost = u64_min(bytes, (uint64_t)THROTTLE_REPLY_MAX_MS * THROTTLED_BYTES_PER_MS);
+    uint64_t clock = u64_max(c->read_clock, from_ms * THROTTLED_BYTES_PER_MS) + cost;
     c->read_clock = u64_min(clock, (c->broker->now_ms + THROTTLE_WAIT_MAX_MS) * THROTTLED_BYTES_PER_MS);
     r->resume_ms = c->read_clock / THROTTLED_BYTES_PER_MS;
 }

@@ -318,7 +318,7 @@ static uint64_t wait_for_request(struct bench *b)
     b->posted_count = 0;
     for (ports_flush(&b->broker); !b->posted_count; ports_flush(&b->broker)) {
         assert_false(readers_have_work(&b->broker));
-        assert_in_range(readers_deadline_ms(&b->broker), b->broker.now_ms + 1, began_ms + 100);
+        assert_in_range(readers_deadline_ms(&b->broker), b->broker.now_ms + 1, began_ms + 500);
         b->broker.now_ms++;
     }
     assert_int_equal(readers_deadline_ms(&b->broker), UINT64_MAX);
@@ -386,6 +386,29 @@ static void large_reads_are_throttled_beside_small_messages(void **state)
     end(&b);
 }
 
+/* Answers so many reads of 1 MiB at the same moment, as a connection with that many consumers gets them. */
+static uint64_t wait_after_replies(struct bench *b, unsigned count)
+{
+    ask(b, STREAM_QUERY_READ, MIB);
+    struct client_reader *r = map_u64_get(&b->channel->readers, (uint64_t)GROUP << 32);
+    for (unsigned i = 1; i < count; i++) assert_true(reader_admit(r, MIB, 0));
+    reply_to_query(b, (struct stream_result){.range = range_of_size(MIB)});
+    return ask(b, STREAM_QUERY_READ, MIB);
+}
+
+static void the_readers_of_a_connection_share_its_rate(void **state)
+{
+    (void)state;
+    struct bench b;
+    struct foreground foreground;
+    begin_with_foreground(&b, &foreground);
+    foreground_note(&foreground, b.broker.now_ms, 1);
+    assert_int_equal(wait_after_replies(&b, 16), 15 * 16);
+    foreground_note(&foreground, b.broker.now_ms, 1);
+    assert_int_equal(wait_after_replies(&b, 50), 500);
+    end(&b);
+}
+
 /* These two read 1 MiB from a stream that ends at `stream_end`, and return the wait that follows. */
 static uint64_t wait_after_fetch(struct bench *b, uint64_t stream_end)
 {
@@ -445,6 +468,7 @@ int main(void)
         cmocka_unit_test(a_no_is_for_the_group_to_say),
         cmocka_unit_test(fetches_share_the_read_budget),
         cmocka_unit_test(large_reads_are_throttled_beside_small_messages),
+        cmocka_unit_test(the_readers_of_a_connection_share_its_rate),
         cmocka_unit_test(a_reader_may_always_keep_up_with_its_stream),
         cmocka_unit_test(another_leader_is_asked_by_the_group),
         cmocka_unit_test(a_lost_answer_is_not_waited_for),
