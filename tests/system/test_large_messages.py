@@ -14,6 +14,7 @@ import time
 
 import pytest
 
+import kafka_kit
 import kit
 import places
 from certificates import Authority
@@ -166,6 +167,27 @@ def test_throttle_and_its_switch() -> None:
     told = f"confirmed after {took['true']:.1f} s, and after {took['false']:.1f} s without the throttle"
     print(told)
     assert took["true"] > max(1, 1.2 * took["false"]), told
+
+
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(120)
+@pytest.mark.parametrize("partitions", [1, 16])
+def test_kafka_consumer_catches_up(partitions):
+    """The throttle gives a consumer its rate, also if each Fetch has space for only one of the batches that were read"""
+    records = [{"value": bytes(1_200_000), "partition": number % partitions} for number in range(160)]
+    with kafka_kit.kafka_cluster() as cluster, kafka_kit.consumer(cluster.kafka) as client:
+        kafka_kit.create_topic(cluster.kafka, "events", partitions, {"max.message.bytes": str(2 * MIB)})
+        kafka_kit.produce(cluster.kafka, "events", records, message_max_bytes=2 * MIB)
+        with kit.connected(cluster.node(1)) as connection:
+            kit.declare(connection, "small")
+        with SmallOnes(cluster.node(1), "small", 100):
+            client.assign([kafka_kit.TopicPartition("events", partition, 0) for partition in range(partitions)])
+            kafka_kit.take(client, 10)
+            began = time.monotonic()
+            kafka_kit.take(client, 150)
+            megabytes_per_second = 150 * 1.2 / (time.monotonic() - began)
+    assert 20 < megabytes_per_second < 90
 
 
 def peak_memory(node):

@@ -58,7 +58,8 @@ struct stream_query {
     uint8_t kind;   /* enum stream_query_kind */
     uint32_t bytes; /* Of all ranges together. One batch may exceed it. */
     const struct stream_query_item *items;
-    size_t count; /* A query without items only cancels the one before. */
+    size_t count; /* A query without items cancels the one before, ... */
+    uint64_t sent_bytes, sent_offsets; /* ... and says how much of the reads the client gets, which is throttled. */
     /* Called once, and never from inside query_streams(). The results are borrowed. */
     void (*done)(void *arg, uint32_t group, const struct stream_result *results, size_t count);
     void *arg;

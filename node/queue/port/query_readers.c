@@ -50,17 +50,16 @@ static void reply(struct client_reader *base, const struct mail *m)
 {
     struct query_reader *r = (struct query_reader *)base;
     struct stream_result *results = mem_alloc((m->effects.count + 1) * sizeof *results);
-    uint64_t plain = 0, bytes = 0, offsets = 0;
+    uint64_t plain = 0, bytes = 0;
     for (size_t i = 0; i < m->effects.count; i++) {
         results[i] = stream_mail_result(m, i);
         bytes += results[i].range.size;
-        offsets += range_offsets(results[i].range);
         if (r->query.kind == STREAM_QUERY_READ && plain < PLAIN_BYTES_MAX)
             plain += range_sub_batch_bytes(results[i].range);
     }
     bytes += plain;
     base->claim.has_large_bodies = bytes > OUTPUT_COPIED_MAX;
-    if (m->effects.count && reader_admit(base, bytes, offsets)) {
+    if (m->effects.count && read_claim_admit(&base->claim, base->channel->connection, bytes)) {
         if (r->query.is_consumer) note_ends(r, results, m->effects.count);
         set_reading(r, false);
         buf_close(&r->items);
@@ -94,7 +93,11 @@ void backend_query_streams(void *self, struct backend_channel *c, const struct s
     reader_withdraw(&r->base);
     buf_close(&r->items);
     set_reading(r, query->count && query->kind == STREAM_QUERY_READ);
-    if (!query->count) return;
+    if (!query->count) {
+        /* A response may leave out most of the batches that were read, so only now is the throttle's share known. */
+        reader_note_sent(&r->base, query->sent_bytes, query->sent_offsets);
+        return;
+    }
     buf_put(&r->items, query->items, query->count * sizeof *query->items);
     r->query = *query;
     r->query.items = (const struct stream_query_item *)r->items.data;

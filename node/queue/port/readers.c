@@ -216,12 +216,17 @@ void reader_note_growth(struct client_reader *r, uint64_t offsets)
 
 /* The node's own traffic does not say how fast a connection has to read. That may have many consumers of one stream,
  * and its streams may be stored on other nodes. So only the share of a reply that gains on the publishers is throttled. */
-bool reader_admit(struct client_reader *r, uint64_t bytes, uint64_t offsets)
+void reader_note_sent(struct client_reader *r, uint64_t bytes, uint64_t offsets)
 {
-    if (!read_claim_admit(&r->claim, r->channel->connection, bytes)) return false;
     uint64_t exempt = u64_min(offsets, r->grown_offsets);
     r->grown_offsets -= exempt;
     throttle(r, exempt ? bytes / offsets * (offsets - exempt) : bytes);
+}
+
+bool reader_admit(struct client_reader *r, uint64_t bytes, uint64_t offsets)
+{
+    if (!read_claim_admit(&r->claim, r->channel->connection, bytes)) return false;
+    reader_note_sent(r, bytes, offsets);
     return true;
 }
 

@@ -63,8 +63,11 @@ void reader_await_commit(struct client_reader *r);
 void reader_withdraw(struct client_reader *r);
 /* Notes that the reader's streams have grown by so many offsets since the last call. */
 void reader_note_growth(struct client_reader *r, uint64_t offsets);
-/* Returns whether a reply of this size may be used. Otherwise the request is repeated when the budget has room. `offsets`
- * says how far the reply advances the reader in its streams. */
+/* Notes that the client gets so many bytes, which advance it by `offsets` in its streams. The throttle may then delay the
+ * next request. */
+void reader_note_sent(struct client_reader *r, uint64_t bytes, uint64_t offsets);
+/* Returns whether a reply of this size may be used, and then notes it as sent. Otherwise the request is repeated when the
+ * budget has room. */
 bool reader_admit(struct client_reader *r, uint64_t bytes, uint64_t offsets);
 /* Closes the reader, and tells its client that the consumer is cancelled. */
 void reader_cancel(struct client_reader *r);

@@ -263,6 +263,10 @@ static void fit_response(struct fetch *f, struct fetch_family *family)
         if (p->records.size) p->error = KAFKA_OK; /* It concerns a later offset, which the client will ask for. */
         if (used && p->records.size > room) shorten(p, room);
         used += p->records.size;
+        if (p->records.size) {
+            f->plan.groups[p->group].sent_bytes += p->records.size;
+            f->plan.groups[p->group].sent_offsets += p->delivered;
+        }
         if (has_records && !p->records.size && !family->starved_stream) family->starved_stream = p->stream;
     }
 }

@@ -189,9 +189,10 @@ uint64_t read_plan_awaited_until_ms(const struct read_plan *plan, uint32_t ends_
 void read_plan_cancel(struct read_plan *plan)
 {
     for (uint32_t i = 0; i < plan->group_count; i++) {
-        if (plan->groups[i].asked || plan->groups[i].has_ranges)
-            send_query(plan->session, &(struct stream_query){.group = i});
-        plan->groups[i].asked = 0;
+        struct read_group *g = &plan->groups[i];
+        struct stream_query query = {.group = i, .sent_bytes = g->sent_bytes, .sent_offsets = g->sent_offsets};
+        if (g->asked || g->has_ranges) send_query(plan->session, &query);
+        g->asked = 0;
     }
 }
 

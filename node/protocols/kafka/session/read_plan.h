@@ -37,6 +37,7 @@ struct read_group {
     uint64_t asked_ms;
     bool has_ranges;  /* They count towards the read budget until a query without items is sent. */
     struct buf items; /* Of the next query. */
+    uint64_t sent_bytes, sent_offsets; /* Of the response. */
 };
 
 struct read_plan {

@@ -349,12 +349,20 @@ static void reply_to_query(struct bench *b, struct stream_result result)
     readers_mail(&b->broker, reply);
 }
 
-/* Answers a read with so many bytes and asks again. Returns how long the new request has to wait. */
-static uint64_t wait_after_read(struct bench *b, uint32_t bytes)
+/* Answers a read with so many bytes, ends it with `count` responses of `sent_bytes`, and asks again. Returns how long the new
+ * request has to wait. */
+static uint64_t wait_after_sending(struct bench *b, uint32_t bytes, uint32_t sent_bytes, unsigned count)
 {
+    struct stream_query end = {.group = GROUP, .sent_bytes = sent_bytes, .sent_offsets = RANGE_OFFSETS};
     ask(b, STREAM_QUERY_READ, bytes);
     reply_to_query(b, (struct stream_result){.range = range_of_size(bytes)});
+    for (unsigned i = 0; i < count; i++) broker_connection_backend(b->connection)->query_streams(b->connection, b->channel, &end);
     return ask(b, STREAM_QUERY_READ, bytes);
+}
+
+static uint64_t wait_after_read(struct bench *b, uint32_t bytes)
+{
+    return wait_after_sending(b, bytes, bytes, 1);
 }
 
 static void begin_with_foreground(struct bench *b, struct foreground *foreground)
@@ -386,14 +394,16 @@ static void large_reads_are_throttled_beside_small_messages(void **state)
     end(&b);
 }
 
-/* Answers so many reads of 1 MiB at the same moment, as a connection with that many consumers gets them. */
-static uint64_t wait_after_replies(struct bench *b, unsigned count)
+static void batches_that_a_response_leaves_out_cost_nothing(void **state)
 {
-    ask(b, STREAM_QUERY_READ, MIB);
-    struct client_reader *r = map_u64_get(&b->channel->readers, (uint64_t)GROUP << 32);
-    for (unsigned i = 1; i < count; i++) assert_true(reader_admit(r, MIB, 0));
-    reply_to_query(b, (struct stream_result){.range = range_of_size(MIB)});
-    return ask(b, STREAM_QUERY_READ, MIB);
+    (void)state;
+    struct bench b;
+    struct foreground foreground;
+    begin_with_foreground(&b, &foreground);
+    foreground_note(&foreground, b.broker.now_ms, 1);
+    for (unsigned i = 0; i < 3; i++) assert_int_equal(wait_after_sending(&b, 4 * MIB, 0, 1), 0);
+    assert_int_equal(wait_after_sending(&b, 4 * MIB, 2 * MIB, 1), 16);
+    end(&b);
 }
 
 static void the_readers_of_a_connection_share_its_rate(void **state)
@@ -403,9 +413,9 @@ static void the_readers_of_a_connection_share_its_rate(void **state)
     struct foreground foreground;
     begin_with_foreground(&b, &foreground);
     foreground_note(&foreground, b.broker.now_ms, 1);
-    assert_int_equal(wait_after_replies(&b, 16), 15 * 16);
+    assert_int_equal(wait_after_sending(&b, MIB, MIB, 16), 15 * 16);
     foreground_note(&foreground, b.broker.now_ms, 1);
-    assert_int_equal(wait_after_replies(&b, 50), 500);
+    assert_int_equal(wait_after_sending(&b, MIB, MIB, 50), 500);
     end(&b);
 }
 
@@ -468,6 +478,7 @@ int main(void)
         cmocka_unit_test(a_no_is_for_the_group_to_say),
         cmocka_unit_test(fetches_share_the_read_budget),
         cmocka_unit_test(large_reads_are_throttled_beside_small_messages),
+        cmocka_unit_test(batches_that_a_response_leaves_out_cost_nothing),
         cmocka_unit_test(the_readers_of_a_connection_share_its_rate),
         cmocka_unit_test(a_reader_may_always_keep_up_with_its_stream),
         cmocka_unit_test(another_leader_is_asked_by_the_group),
