@@ -10,8 +10,8 @@ enum {
     FOREIGN_BYTE_COST = 4, /* Credit grows while the bodies are more than four fifths of the log. */
     BLOCK_BYTES = 4096,
     KEPT_PERCENT = 75,
-    THIN_LOANS_MAX = 2, /* After so many in a row, the store borrows nothing ... */
-    PAUSE_FILES = 8,    /* ... from so many files of the log. */
+    THIN_LOANS_MAX = 3, /* in a row. One change of the busy queue causes two. */
+    PAUSE_FILES = 8,    /* After those, the store borrows nothing from so many files of the log. */
     CREDIT_BYTES = 2 << 20, /* Borrowing needs this credit, which grows to twice as much at most. */
 };
 

@@ -262,6 +262,22 @@ static void streams_that_share_the_log_are_copied(void **state)
     stop(&n);
 }
 
+/* The file in which the streams change is a thin loan for both. */
+static void borrowing_continues_when_another_stream_becomes_the_busy_one(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    struct run *other = run_begin(n.store, 2, 6, 0);
+    publish(&n, 2 * PER_FILE + PER_FILE / 2);
+    uint64_t before = store_loan_figures(n.store).stream_bodies;
+    for (int i = 0; i < 3 * PER_FILE; i++) publish_to(&n, other);
+    settle(&n);
+    assert_in_range(store_loan_figures(n.store).stream_bodies - before, 3 * PER_FILE - 8, 3 * PER_FILE);
+    assert_true(stream_is_intact(&n));
+    stop(&n);
+}
+
 /* The last link is thin, and is copied back. */
 static void work(struct node *n)
 {
@@ -554,6 +570,7 @@ int main(void)
         cmocka_unit_test(a_dense_stream_is_written_once_and_outlives_the_log),
         cmocka_unit_test(a_batch_waits_until_the_log_has_synced_it),
         cmocka_unit_test(streams_that_share_the_log_are_copied),
+        cmocka_unit_test(borrowing_continues_when_another_stream_becomes_the_busy_one),
         cmocka_unit_test(nothing_is_lost_wherever_the_node_crashes),
         cmocka_unit_test(a_restart_does_not_free_a_lent_file_for_recycling),
         cmocka_unit_test(deleting_a_stream_leaves_the_log_intact),
