@@ -83,8 +83,8 @@ STEPS = (
          (Pattern("{} (messages/s)", rf"^Warren.*, (\S.*?) +{NUMBER} per second", HIGHER),)),
     Step("fair", "tests/bench/fair --build {build} --messages 500000", "--messages 5000 --pairs 1", FAIR, "--pairs 1"),
     Step("selectors", "tests/bench/fair --build {build} --messages 500000 --selectors", "--messages 100000 --pairs 1", FAIR, "--pairs 1"),
-    Step("backup", "tests/bench/backup --build {build} --gigabytes 3", "--gigabytes 0.02",
-         (Pattern("{} (MiB/s)", rf"^(\w+): .* s, +{NUMBER} MiB/s", HIGHER),)),
+    # The benchmark uses the warrenctl of this tree, which refuses the warrend of version 1.0.
+    Step("backup", "tests/bench/backup --build {build} --gigabytes 3", "--gigabytes 0.02", compared=None),
     Step("standby", "tests/bench/standby --only rpo pause --runs 2 --seconds 6", "--only rpo --runs 1 --seconds 1",
          (Pattern("{}", rf"^\| (.*?\(ms\)) \| {NUMBER}", LOWER),)),
     Step("distance", "tests/bench/distance --systems warren", "--messages 20000",
