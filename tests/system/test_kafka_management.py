@@ -65,7 +65,8 @@ def check_permissions(node: Any) -> None:
 
 def test_groups() -> None:
     """The API, the metrics and warrenctl show groups, members and lag; only a group without members can be changed"""
-    with kafka_cluster(settings={"shards": 2}) as cluster, two_groups(cluster):
+    with kafka_cluster(settings={"shards": 2}) as cluster, contextlib.ExitStack() as members:
+        members.enter_context(two_groups(cluster))
         node = cluster.nodes[0]
         api, tools = Api(node), Tools(cluster)
         assert tools.rows("list_kafka_groups", "--name", "bill", name="warrenctl") == \
@@ -87,6 +88,7 @@ def test_groups() -> None:
         assert committed(cluster.kafka, IDLE, "orders", 2) == {0: 1, 1: 3}
         tools.run("warrenctl", "delete_kafka_group", IDLE)
         api.delete(f"{GROUPS}/{name(IDLE)}", expect=404)
+        members.close()     # librdkafka can hang when a consumer closes after the deletion of its topic.
         api.delete("/queues/%2F/orders-0")
         assert lags(node) == {"billing": 1}
 
