@@ -246,14 +246,15 @@ def test_damaged_objects() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("suffix", ["seg", "data", "index"])
+@pytest.mark.parametrize("suffix", ["seg", "data", pytest.param("data.*-*", id="borrowed"), "index"])
 def test_damaged_source(suffix: str) -> None:
     """A base copy of a damaged file begins no period with its Raft group"""
     with object_stores.running() as store, backup_kit.cluster(1, SMALL) as made:
         node = made.nodes[0]
         with kit.connected(node) as connection:
             kit.declare(connection, "orders", arguments={} if suffix == "seg" else STREAM)
-            kit.publish(connection, "orders", [bytes(700_000)] * 5 + messages(20))
+            filler = [bytes(700_000)] * 5   # After so much, a stream borrows its batches from the write-ahead log.
+            kit.publish(connection, "orders", messages(20) + filler if suffix == "data" else filler + messages(20))
         store.ctl(node, "archive", "start", URL + "-intact")
         wait_archived(node)
         if suffix == "index":

@@ -49,7 +49,7 @@ def test_interruptions_and_damage():
         fill(first, "orders", bodies[:60])
         kit.lead(source, "orders", first)
         verifier = source.dir / "warrend"      # It ends the run after the copying, when there is no index yet.
-        verifier.write_text("#!/bin/sh\nkill -9 $PPID\n")
+        verifier.write_text(f'#!/bin/sh\ncase $1 in --list-manifest=*) exec {kit.binary()} "$@" ;; esac\nkill -9 $PPID\n')
         verifier.chmod(0o700)
         backup_kit.ctl(first, "backup", folder, code=-9, WARREN_BINARY=str(verifier))
         kit.lead(source, "orders", second)
