@@ -94,7 +94,7 @@ void download_cache_close(struct download_cache *cache)
 bool download_cache_read(const struct download_cache *cache, const char *name, struct buf *sealed)
 {
     const struct extent *extent = cache ? map_u64_get(&cache->index, hash_slice(slice_str(name))) : NULL;
-    if (!extent) return false;
+    if (!extent || !extent->size) return false; /* A sealed object is never empty. */
     if (pread(cache->fd, buf_reserve(sealed, extent->size), extent->size, (off_t)extent->offset) != extent->size)
         return false;
     sealed->size += extent->size;
