@@ -237,9 +237,12 @@ static void encode_unacked(struct buf *b, const struct machine_port *p, struct f
     buf_put_varint(b, p->unacked);
     uint64_t last = 0, left = p->unacked;
     for (uint64_t chunk_id = p->oldest_chunk; left; chunk_id++) {
-        struct unacked_chunk *chunk = map_u64_get(&p->chunks, chunk_id);
-        fiber_worked(f, chunk ? UNACKED_CHUNK * COST_SLOT : COST_SLOT);
-        for (unsigned i = 0; chunk && i < UNACKED_CHUNK; i++) {
+        uint64_t expected_id = chunk_id;
+        struct unacked_chunk *chunk = unacked_chunk_seek(p, &chunk_id, UINT64_MAX);
+        CHECK(chunk);
+        uint64_t probes = chunk_id - expected_id < p->chunks.capacity ? chunk_id - expected_id : p->chunks.capacity;
+        fiber_worked(f, (UNACKED_CHUNK + probes) * COST_SLOT);
+        for (unsigned i = 0; i < UNACKED_CHUNK; i++) {
             const struct unacked_item *item = unacked_chunk_find(chunk, i);
             if (!item) continue;
             uint64_t dseq = chunk_id * UNACKED_CHUNK + i;

@@ -91,6 +91,7 @@ static void restore_port(struct queue_machine *m, struct reader *r)
     }
     port_table_insert(&m->ports, &p->base);
     p->next_dseq = reader_le64(r);
+    if (p->next_dseq > INT64_MAX) reader_fail(r); /* The end of its chunk could overflow. */
     p->limit = (uint32_t)reader_varint(r);
     restore_window(r, p);
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_consumer(m, r, p);

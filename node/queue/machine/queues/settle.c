@@ -136,20 +136,23 @@ void settle_range(struct queue_machine *m, struct machine_port *port, uint64_t f
     if (last >= port->next_dseq) last = port->next_dseq - 1;
     if (first < port->oldest_chunk * UNACKED_CHUNK) first = port->oldest_chunk * UNACKED_CHUNK;
     if (!first) first = 1;
-    for (uint64_t dseq = first; dseq <= last && port->chunks.count;) {
-        uint64_t id = dseq / UNACKED_CHUNK, end = (id + 1) * UNACKED_CHUNK;
-        struct unacked_chunk *chunk = map_u64_get(&port->chunks, id);
+    for (uint64_t dseq = first; dseq <= last;) {
+        uint64_t id = dseq / UNACKED_CHUNK;
+        struct unacked_chunk *chunk = unacked_chunk_seek(port, &id, last / UNACKED_CHUNK);
+        if (!chunk) break;
+        if (dseq < id * UNACKED_CHUNK) dseq = id * UNACKED_CHUNK;
+        uint64_t end = (id + 1) * UNACKED_CHUNK;
         if (end > last + 1) end = last + 1;
-        if (m->last && m->last->fair && chunk && !chunk->omitted)
+        if (m->last && m->last->fair && !chunk->omitted)
             prefetch_slots(m->last, &chunk->items[dseq % UNACKED_CHUNK], end - dseq);
-        for (; chunk && dseq < end; dseq++) {
+        for (; dseq < end; dseq++) {
             struct unacked_item *item = unacked_chunk_find(chunk, dseq);
             if (!item || item->is_prepared) continue;
             item->live = false;
             chunk->live--;
             settle_item(m, port, item, outcome, effects);
         }
-        if (chunk) unacked_chunk_trim(port, id);
+        unacked_chunk_trim(port, id);
         dseq = end;
     }
 }

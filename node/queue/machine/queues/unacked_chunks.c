@@ -33,16 +33,41 @@ struct unacked_item *unacked_at(struct machine_port *port, uint64_t dseq)
     return chunk ? unacked_chunk_find(chunk, dseq) : NULL;
 }
 
+static struct unacked_chunk *search_all_chunks(const struct machine_port *port, uint64_t *id, uint64_t last_id)
+{
+    struct unacked_chunk *first = NULL;
+    size_t cursor = 0;
+    uint64_t key = 0;
+    for (struct unacked_chunk *chunk; (chunk = map_u64_next(&port->chunks, &cursor, &key));) {
+        if (key < *id || key > last_id) continue;
+        first = chunk;
+        last_id = key;
+    }
+    if (first) *id = last_id;
+    return first;
+}
+
+struct unacked_chunk *unacked_chunk_seek(const struct machine_port *port, uint64_t *id, uint64_t last_id)
+{
+    for (uint64_t at = *id; port->chunks.count && at <= last_id; at++) {
+        if (at - *id > port->chunks.capacity) return search_all_chunks(port, id, last_id);
+        struct unacked_chunk *chunk = map_u64_get(&port->chunks, at);
+        if (!chunk) continue;
+        *id = at;
+        return chunk;
+    }
+    return NULL;
+}
+
 struct unacked_item *unacked_next(struct machine_port *port, uint64_t *dseq)
 {
     uint64_t at = *dseq + 1;
     if (at < port->oldest_chunk * UNACKED_CHUNK) at = port->oldest_chunk * UNACKED_CHUNK;
-    while (port->chunks.count && at < port->next_dseq) {
-        struct unacked_chunk *chunk = chunk_of(port, at);
-        if (!chunk) {
-            at = ((at / UNACKED_CHUNK) + 1) * UNACKED_CHUNK;
-            continue;
-        }
+    while (at < port->next_dseq) {
+        uint64_t id = at / UNACKED_CHUNK;
+        struct unacked_chunk *chunk = unacked_chunk_seek(port, &id, (port->next_dseq - 1) / UNACKED_CHUNK);
+        if (!chunk) break;
+        if (at < id * UNACKED_CHUNK) at = id * UNACKED_CHUNK;
         struct unacked_item *item = unacked_chunk_find(chunk, at);
         *dseq = at++;
         if (item) return item;
@@ -72,7 +97,7 @@ void unacked_chunk_trim(struct machine_port *port, uint64_t id)
     CHECK(chunk);
     if (!chunk->live) {
         mem_free(map_u64_remove(&port->chunks, id));
-        while (port->chunks.count && !map_u64_get(&port->chunks, port->oldest_chunk)) port->oldest_chunk++;
+        unacked_chunk_seek(port, &port->oldest_chunk, UINT64_MAX);
     } else if (chunk->live <= chunk->capacity / SPARSE_PART && id < port->next_dseq / UNACKED_CHUNK) {
         map_u64_set(&port->chunks, id, copy_live_items(chunk));
         mem_free(chunk);

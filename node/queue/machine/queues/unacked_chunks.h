@@ -30,6 +30,10 @@ static inline struct unacked_item *unacked_chunk_find(struct unacked_chunk *chun
     return chunk->items[index].live ? &chunk->items[index] : NULL;
 }
 
+/* Returns the port's first chunk with an ID from *id to last_id, and stores that ID in *id. Returns NULL if there is
+ * none. However many deliveries were settled in between, it takes no longer than a walk through all chunks. */
+struct unacked_chunk *unacked_chunk_seek(const struct machine_port *port, uint64_t *id, uint64_t last_id);
+
 /* Frees the port's chunk with this ID if it is empty, or shrinks it if that is worthwhile. Nobody may hold its items. */
 void unacked_chunk_trim(struct machine_port *port, uint64_t id);
 
