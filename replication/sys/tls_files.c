@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
-#include <openssl/x509.h>
+#include <openssl/x509v3.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -165,6 +165,8 @@ static int take_all(SSL_CTX *ctx, const struct tls_settings *s, const char *key,
         const X509_INFO *one = sk_X509_INFO_value(all, i);
         if (one->crl) taken->lists += X509_STORE_add_crl(store, one->crl);
         if (!one->x509) continue;
+        /* This parses the extensions before threads share them. ThreadSanitizer cannot see how OpenSSL guards that. */
+        X509_get_extension_flags(one->x509);
         taken->certificates += X509_STORE_add_cert(store, one->x509);
         if (names) sk_X509_NAME_push(names, X509_NAME_dup(X509_get_subject_name(one->x509)));
     }
