@@ -109,6 +109,7 @@ class Bystander:
 def test_publishers(sizes: list[int], seconds: float) -> None:
     """Many publishers send as fast as they can through a node that does not lead their queues: it goes on, no link is lost"""
     with kit.cluster(settings={"vm_memory_high_watermark.relative": 0}) as cluster:
+        kit.wait_for_preferred_leaders(cluster)     # An election waits for syncs, which the burst can delay by seconds.
         node = cluster.nodes[1]
         with kit.connected(node) as connection:
             queues = far_queues(cluster, connection, node, 8, arguments={"x-max-length": 10})
