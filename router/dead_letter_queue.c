@@ -18,6 +18,24 @@ bool dead_letter_queue_has_name(struct slice name)
     return split_prefix(&name, DEAD_LETTER_QUEUE_PREFIX) && name.size;
 }
 
+/* A policy's pattern for a queue often matches its dead-letter queue too. That does not show that its author may read
+ * the dead letters. A delivery limit would discard those that an operator looks at, and an expiry all of them, because
+ * the queue has no consumer. */
+bool dead_letter_queue_ignores_key(struct slice name, const char *key)
+{
+    if (!dead_letter_queue_has_name(name)) return false;
+    struct slice text = slice_str(key);
+    return split_begins(text, "dead-letter-") || slice_is(text, "delivery-limit") || slice_is(text, "expires");
+}
+
+bool dead_letter_queue_ignores_limit(struct slice name, const char *key, struct slice pattern)
+{
+    if (!dead_letter_queue_has_name(name) || (pattern.size && memmem(pattern.data, pattern.size, "dlq", strlen("dlq"))))
+        return false;
+    struct slice text = slice_str(key);
+    return slice_is(text, "message-ttl") || split_begins(text, "max-length");
+}
+
 void dead_letter_queue_apply(const struct queue_record *queue, bool has_delivery_limit, struct queue_settings *settings)
 {
     if (!queue->durable || queue->auto_delete || settings->is_log || dead_letter_queue_has_name(queue->name)) return;
@@ -27,9 +45,9 @@ void dead_letter_queue_apply(const struct queue_record *queue, bool has_delivery
         settings->dead_letter_exchange = slice_str("");
         settings->dead_letter_routing_key = slice_str(DEAD_LETTER_QUEUE_PREFIX);
         settings->origin.at_least_once = true;
+        if (!has_delivery_limit) settings->delivery_limit = DEAD_LETTER_QUEUE_DELIVERY_LIMIT;
     }
     settings->rules |= RULE_JMS_FAILURES;
-    if (!has_delivery_limit) settings->delivery_limit = DEAD_LETTER_QUEUE_DELIVERY_LIMIT;
 }
 
 bool dead_letter_queue_is_target(const struct queue_settings *settings)

@@ -23,8 +23,16 @@ struct slice dead_letter_queue_source(struct slice name);
 /* Returns true for the name of a dead-letter queue. */
 bool dead_letter_queue_has_name(struct slice name);
 
+/* Returns true if the queue `name` is a dead-letter queue to which this policy key does not apply. */
+bool dead_letter_queue_ignores_key(struct slice name, const char *key);
+
+/* Returns true if the queue `name` is a dead-letter queue, `key` is a TTL or a length limit, and a policy with this
+ * `pattern` is not meant for dead-letter queues. Operator policies are not asked, because their limits bind everyone. */
+bool dead_letter_queue_ignores_limit(struct slice name, const char *key, struct slice pattern);
+
 /* Gives `queue` the default, as far as its arguments and policies have left these `settings` open. Does nothing for a
- * temporary queue, a stream or a dead-letter queue. `has_delivery_limit` is also true for a limit of -1. */
+ * temporary queue, a stream or a dead-letter queue. `has_delivery_limit` is also true for a limit of -1.
+ * A queue with a dead-letter exchange gets no delivery limit, because that exchange can discard a message. */
 void dead_letter_queue_apply(const struct queue_record *queue, bool has_delivery_limit,
                              struct queue_settings *settings);
 

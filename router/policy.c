@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/field_table.h"
-#include "base/split.h"
 #include "router/dead_letter_queue.h"
 #include "router/jms.h"
 #include "router/json.h"
@@ -249,6 +248,7 @@ static void match(const struct topology *t, struct slice vhost, struct slice nam
     const struct policy *operators = fitting(&p->lists[1], vhost, name, target);
     *m = (struct policy_match){own ? own->item : NULL, operators ? operators->item : NULL, own ? own->definition : NULL,
                                operators ? operators->definition : NULL};
+    if (own) m->pattern = json_text(own->value, "pattern");
     if (target != STREAMS) return;
     const struct policy *compacting = compacting_policy(t, &p->lists[0], queue);
     m->fallback = compacting ? (struct policy_fallback){compacting->item, compacting->definition}
@@ -376,12 +376,25 @@ static json_t *in_force_for_log(struct policy_match *m)
     return all;
 }
 
+/* Like policy_key_value(), but without what a dead-letter queue ignores. */
+static const json_t *value_for_queue(const struct policy_match *m, const struct queue_record *queue, const char *key)
+{
+    if (dead_letter_queue_ignores_key(queue->name, key)) return NULL;
+    if (dead_letter_queue_ignores_limit(queue->name, key, m->pattern))
+        return json_object_get(m->operator_definition, key);
+    return policy_key_value(m, key);
+}
+
 json_t *policy_in_force(const struct queue_record *queue, struct policy_match *m)
 {
     if (queue->is_log) return in_force_for_log(m);
     json_t *all = policy_effective_definition(m);
-    FOR_SETTINGS(row)
-        if (row->key && setting_is_for_streams_only(row)) json_object_del(all, row->key);
+    FOR_SETTINGS(row) {
+        if (!row->key || !json_object_get(all, row->key)) continue;
+        const json_t *value = setting_is_for_streams_only(row) ? NULL : value_for_queue(m, queue, row->key);
+        if (value) json_object_set(all, row->key, (json_t *)value);
+        else json_object_del(all, row->key);
+    }
     return all;
 }
 
@@ -462,13 +475,10 @@ static void complete_trace(struct trace_settings *trace)
 static void merge_into_queue(const struct policy_match *m, const struct queue_record *queue,
                              struct queue_settings *settings)
 {
-    /* A pattern that matches a dead-letter queue does not show that its author may read that queue. */
-    bool keeps_messages = dead_letter_queue_has_name(queue->name);
     FOR_SETTINGS(row) {
         if (!(row->flags & FOR_QUEUES) || !row->field || row->merge == MERGE_NONE) continue;
-        if (keeps_messages && split_begins(slice_str(row->key), "dead-letter-")) continue;
         if (row->merge == MERGE_ARGUMENT_FIRST && has_argument(queue, row)) continue;
-        merge_value(row, row->merge, policy_key_value(m, row->key), settings);
+        merge_value(row, row->merge, value_for_queue(m, queue, row->key), settings);
     }
     settings->has_dead_letter_exchange = settings->dead_letter_exchange.data != NULL;
     settings->keeps = settings->log_age_ms >= 0 || settings->log_bytes >= 0;
@@ -507,8 +517,7 @@ static void add_dead_letter_queue(const struct policy_match *m, const struct que
     dead_letter_queue_apply(queue, has_argument(queue, limit) || policy_key_value(m, limit->key), settings);
 }
 
-/* A policy's pattern for a queue often matches its dead-letter queue too. A limit there would discard the messages that
- * an operator looks at, so only an argument can ask for one. */
+/* Only an argument gives a dead-letter queue a delivery limit, also if it has RabbitMQ 4's defaults. */
 static void lift_delivery_limit(const struct queue_record *queue, struct queue_settings *settings)
 {
     if (!has_argument(queue, setting_of_key("delivery-limit"))) settings->delivery_limit = QUEUE_NO_LIMIT;

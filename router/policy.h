@@ -23,6 +23,7 @@ struct policy_match {
         const struct registry_item *item; /* NULL: none */
         const json_t *definition;         /* NULL: none, or it is withheld (withheld_policy.h) */
     } fallback, operator_fallback;
+    struct slice pattern; /* of the policy that has `definition` */
 };
 void policy_of_queue(const struct topology *t, const struct queue_record *queue, struct policy_match *m);
 void policy_of_exchange(const struct topology *t, const struct exchange *exchange, struct policy_match *m);

@@ -14,6 +14,7 @@ import pytest
 import kit
 import amqp
 import places
+from backup_kit import ctl
 from http_api import Api
 from ports import free_base_port
 from stomp_client import Connection
@@ -63,13 +64,16 @@ def test_failing_messages() -> None:
             connection.call(1, "queue.declare", queue=name, durable=True, arguments={"x-jms": True})
         for name, definition in {"adopted": {"jms-dead-letters": True}, "off": {"jms-dead-letters": False}, "twice": {"delivery-limit": 1},
                                  "endless": {"delivery-limit": -1}, "short": {"max-length": 1},
-                                 "elsewhere": {"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}}.items():
+                                 "elsewhere": {"dead-letter-exchange": "", "dead-letter-routing-key": "dead", "delivery-limit": 2},
+                                 "unrouted": {"dead-letter-exchange": "amq.direct"}}.items():
             set_policy(node, f"^{name}", definition)
         run_proton(node, "failing_messages", "policies", "missing_dead_letter_queue")
         kit.wait_for("the length limit discards", lambda: Api(node).get("/queues/%2F/short").get("messages_dlx") == 0 and
                      Api(node).get("/queues/%2F/short").get("messages") == 1)
         wait_for_dead_letters(node, dict.fromkeys(["orders", "durable-subscription:ann:all", "given-up", "adopted", "twice"], 1))
         assert len(kit.consume(connection, "dead", 1)) == 1
+        for name in "orders", "adopted", "older", "off", "unrouted", "amq.dlq.orders":
+            assert (f"moves to queue 'amq.dlq.{name}'" in ctl(node, "explain", "queue", name)) == (name in ("orders", "adopted")), name
         for name in "orders", "amq.dlq.orders":
             connection.call(1, "queue.declare", queue=name, durable=True)
         definitions = Api(node).get("/definitions")
@@ -93,6 +97,22 @@ def test_lost_consumers_and_expiry() -> None:
         run_proton(node, "expired_dead_letters")
         kit.wait_for("the client's outcomes", lambda: Api(node).get("/queues/%2F/amq.dlq.expired").get("messages_delayed") == 3)
         wait_for_dead_letters(node, {"orders": 1, "expired": 3})
+
+
+def test_limits_for_all_queues() -> None:
+    """A policy that limits all queues and deletes unused ones spares the dead letters"""
+    with kit.cluster(nodes=1, settings=SMALL) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node = cluster.nodes[0]
+        put(node, "/policies/%2F/all", {"pattern": ".*", "definition": {"expires": 200, "message-ttl": 1, "max-length": 0}})
+        put(node, "/policies/%2F/exempt", {"pattern": "^orders$", "priority": 1, "definition": {"max-length": 9}})
+        run_proton(node, "reject_one")
+        wait_for_dead_letters(node, {"orders": 1})
+        Api(node).delete("/policies/%2F/exempt")
+        for name in "later", "last":
+            kit.declare(connection, name)
+            kit.wait_for("the other queues expire", lambda: {queue["name"] for queue in Api(node).get("/queues")} <= {"amq.dlq.orders"})
+        assert Api(node).get("/queues/%2F/amq.dlq.orders")["effective_policy_definition"] == {}
+        assert len(kit.consume(connection, "amq.dlq.orders", 1)) == 1
 
 
 def test_dead_letter_queue() -> None:

@@ -6,13 +6,10 @@ A queue at its length limit cannot take back its unacknowledged messages as well
 from ..cli import escape
 from ..cli.call import Call
 from ..cli.progress import Progress
+from ..client.queue_names import DEAD_LETTER_PREFIX
 from ..messages import import_loop, message_import
 from ..messages.message_import import Line
 from ..recovery.integrity_text import plural
-
-# Only a queue with this prefix has exactly the permissions of the original (router/dead_letter_queue.h). Any other name would let
-# a user whose pattern matches it read the messages.
-PREFIX = "amq.dlq."
 
 
 class RefusedMessages:
@@ -26,7 +23,9 @@ class RefusedMessages:
         """Ignores a message that belongs to no ordinary queue. Call flush() after the last one."""
         if "queue" not in line or line["kind"] == "stream":
             return
-        line = {**line, "queue": PREFIX + line["queue"]}
+        # Only a queue with this prefix has exactly the permissions of the original. Any other name would let a user whose pattern
+        # matches it read the messages.
+        line = {**line, "queue": DEAD_LETTER_PREFIX + line["queue"]}
         line.pop("queue_base64", None)
         self.work.queues.setdefault(message_import.destination_of(line), {"arguments": {"x-queue-type": "classic"}})
         self._pending.append((line, size := sum(len(str(value)) for value in line.values())))

@@ -4,7 +4,7 @@ import json
 
 from ..cli.formatters import Message, Report, Rows
 from ..cli.outcome import DATA, TEMPORARY, UNAVAILABLE, BadUsage, Failure
-from ..client import facts
+from ..client import facts, queue_names
 from ..client.api import path_of
 from ..cluster.cluster import members_of
 from ..commands import OWN, command
@@ -163,6 +163,8 @@ def limits_of(queue):
         if key in policy and (argument not in arguments or key in BOTH_APPLY):
             names = [name for name in (queue.get("policy"), queue.get("operator_policy")) if name]
             yield f"Set by the policy {' and '.join(map(format, names))}: {sentence.format(with_unit(key, policy[key]))}."
+    if name := queue_names.dead_letter_queue_of(queue):
+        yield f"Set by the default for JMS queues: a message that is rejected or keeps failing moves to queue '{name}'."
 
 
 def bound_to(call, queue):

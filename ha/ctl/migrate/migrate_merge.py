@@ -7,6 +7,7 @@ import collections
 import functools
 import typing
 
+from ..client.queue_names import NAME_MAX
 from . import migrate_definitions, migrate_link
 from .migrate_brokers import OWN_NAME, Item, Key, is_link_consumer, is_link_object, is_stream, key_of, length_of, setting_of, was_polled
 from .migrate_definitions import Snapshot
@@ -20,7 +21,6 @@ KEPT = "kept"           # RabbitMQ has deleted it while it was in use in Warren.
 RESTORED = "restored"   # The migration has created the queue again after it was deleted in Warren.
 BRIDGED_TYPES = ("direct", "topic", "fanout", "headers")    # of exchanges at which a proxy gets exactly its queue's messages
 LEFT_QUEUES_MAX = 500   # copies of deleted queues in a vhost, from which on start --follow copies no new queue that a proxy can serve
-NAME_MAX = 255          # bytes of a queue's name
 
 Base = dict[str, list[str]]
 Updates = dict[str, list[str] | None]   # None deletes a record.

@@ -64,8 +64,8 @@ def case_failing_messages(c: Any) -> None:
 
 
 def case_policies(c: Any) -> None:
-    equal({name: attempts_in_queue(c, name) for name in ("older", "adopted", "off", "twice", "endless", "elsewhere")},
-          {"older": 9, "adopted": 7, "off": 9, "twice": 2, "endless": 9, "elsewhere": 7})
+    equal({name: attempts_in_queue(c, name) for name in ("older", "adopted", "off", "twice", "endless", "elsewhere", "unrouted")},
+          {"older": 9, "adopted": 7, "off": 9, "twice": 2, "endless": 9, "elsewhere": 3, "unrouted": 9})
     send(c, "short", QUEUE, 1, 2, 3)
 
 

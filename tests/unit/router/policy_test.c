@@ -433,7 +433,54 @@ static void the_default_of_jms_waits_for_the_upgrade(void **state)
     assert_true(slice_is(dead_letter_queue_source(S("amq.dlq.amq.dlq.orders")), "orders"));
     set_policy(t, "all", "queues", 0, "", "{\"dead-letter-exchange\":\"x\"}");
     assert_true(slice_is(jms_settings(t, "orders", true).dead_letter_exchange, "x"));
+    assert_int_equal(jms_settings(t, "orders", true).delivery_limit, QUEUE_NO_LIMIT);
     assert_false(has_jms_default(t, "amq.dlq.orders", true));
+    topology_destroy(t);
+}
+
+static void policies_do_not_delete_a_dead_letter_queue(void **state)
+{
+    (void)state;
+    struct topology *t = topology_create(1);
+    struct buf table = {0};
+    raise_level(t, LEVEL_OF_VERSION_1_1);
+    set_policy(t, "all", "queues", 0, "", "{\"expires\":9,\"delivery-limit\":1,\"max-length\":2}");
+    set(t, REGISTRY_OPERATOR_POLICY, "all", "queues", 0, "", "{\"expires\":8,\"max-length\":3}");
+    assert_int_equal(jms_settings(t, "orders", true).expires_ms, 8);
+    assert_int_equal(jms_settings(t, "amq.dlq.orders", true).expires_ms, QUEUE_NO_LIMIT);
+
+    put_integer(&table, "x-expires", 100);
+    put_integer(&table, "x-delivery-limit", 5);
+    struct queue_record declared = {.vhost = S("/"), .name = S("amq.dlq.orders"), .arguments = buf_slice(&table)};
+    struct queue_settings settings;
+    assert_true(policy_queue_arguments(t, &declared, &settings));
+    assert_int_equal(settings.expires_ms, 100);
+    assert_int_equal(settings.delivery_limit, 5);
+    assert_int_equal(settings.max_length, 3);
+
+    struct policy_match m;
+    policy_of_queue(t, &declared, &m);
+    json_t *listed = policy_in_force(&declared, &m);
+    assert_int_equal(json_object_size(listed), 1);
+    assert_int_equal(json_integer_value(json_object_get(listed, "max-length")), 3);
+    json_decref(listed);
+    buf_close(&table);
+    topology_destroy(t);
+}
+
+static void only_a_policy_for_dead_letters_limits_them(void **state)
+{
+    (void)state;
+    struct topology *t = topology_create(1);
+    const char *limits = "{\"message-ttl\":9,\"max-length\":2,\"max-length-bytes\":7}";
+    raise_level(t, LEVEL_OF_VERSION_1_1);
+    for (int is_aimed = 0; is_aimed < 2; is_aimed++) {
+        set_policy(t, "p", "queues", 0, is_aimed ? "^amq.dlq" : "orders", limits);
+        struct queue_settings settings = jms_settings(t, "amq.dlq.orders", true);
+        assert_int_equal(settings.message_ttl_ms, is_aimed ? 9 : QUEUE_NO_LIMIT);
+        assert_int_equal(settings.max_length, is_aimed ? 2 : QUEUE_NO_LIMIT);
+        assert_int_equal(settings.max_length_bytes, is_aimed ? 7 : QUEUE_NO_LIMIT);
+    }
     topology_destroy(t);
 }
 
@@ -442,6 +489,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_stream_passes_over_a_policy_for_queues_but_not_by_an_upgrade),
         cmocka_unit_test(the_default_of_jms_waits_for_the_upgrade),
+        cmocka_unit_test(policies_do_not_delete_a_dead_letter_queue),
+        cmocka_unit_test(only_a_policy_for_dead_letters_limits_them),
         cmocka_unit_test(the_highest_priority_counts),
         cmocka_unit_test(policies_may_mean_one_type_of_queues),
         cmocka_unit_test(an_operator_makes_limits_smaller),
