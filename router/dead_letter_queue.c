@@ -28,10 +28,16 @@ bool dead_letter_queue_ignores_key(struct slice name, const char *key)
     return split_begins(text, "dead-letter-") || slice_is(text, "delivery-limit") || slice_is(text, "expires");
 }
 
+/* Only the start of a pattern counts, because one that mentions dead letters further on often excludes them. */
+static bool is_aimed_at_dead_letters(struct slice pattern)
+{
+    split_prefix(&pattern, "^");
+    return split_begins(pattern, "amq\\.dlq") || split_begins(pattern, "amq.dlq") || split_begins(pattern, "amq[.]dlq");
+}
+
 bool dead_letter_queue_ignores_limit(struct slice name, const char *key, struct slice pattern)
 {
-    if (!dead_letter_queue_has_name(name) || (pattern.size && memmem(pattern.data, pattern.size, "dlq", strlen("dlq"))))
-        return false;
+    if (!dead_letter_queue_has_name(name) || is_aimed_at_dead_letters(pattern)) return false;
     struct slice text = slice_str(key);
     return slice_is(text, "message-ttl") || split_begins(text, "max-length");
 }

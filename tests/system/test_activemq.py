@@ -74,6 +74,11 @@ def test_failing_messages() -> None:
         assert len(kit.consume(connection, "dead", 1)) == 1
         for name in "orders", "adopted", "older", "off", "unrouted", "amq.dlq.orders":
             assert (f"moves to queue 'amq.dlq.{name}'" in ctl(node, "explain", "queue", name)) == (name in ("orders", "adopted")), name
+        assert "JMS queues: a message that is rejected or keeps failing moves" in ctl(node, "explain", "queue", "twice")
+        endless = ctl(node, "explain", "queue", "endless")
+        assert "there is no limit on redeliveries" in endless and "JMS queues: a message that is rejected moves" in endless
+        connection.call(1, "queue.declare", queue="twice-or-more", durable=True, arguments={"x-delivery-limit": 5})
+        assert all(f"at most {limit} times" in ctl(node, "explain", "queue", "twice-or-more") for limit in (1, 5))
         for name in "orders", "amq.dlq.orders":
             connection.call(1, "queue.declare", queue=name, durable=True)
         definitions = Api(node).get("/definitions")
@@ -193,6 +198,9 @@ def test_topics_during_upgrade() -> None:
         kit.start(cluster, *cluster.nodes)
         new, *old = cluster.nodes
         upgrade(new)
+        with kit.connected(new) as connection:
+            connection.call(1, "queue.declare", queue="early", durable=True, arguments={"x-jms-dead-letters": True})
+        assert "JMS queues, once all nodes run version 1.1" in ctl(new, "explain", "queue", "early")
         command = ["/usr/bin/python3", CLIENTS / "proton_activemq.py", str(new.amqp_port), "during_upgrade"]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
             assert client.stdout.readline() == "subscribed\n"

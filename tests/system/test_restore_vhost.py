@@ -183,6 +183,6 @@ def test_full_queue():
         with kit.connected(node, user="reader", password="secret") as connection:
             assert [kit.get(connection, "amq.dlq.orders").body for _ in range(2)] == bodies[2:]
         Api(node).delete("/queues/%2F/orders")
-        Api(node).put("/policies/%2F/short", {"pattern": "dlq", "definition": {"max-length": 1}})
+        Api(node).put("/policies/%2F/short", {"pattern": r"^amq\.dlq\.", "definition": {"max-length": 1}})
         refused(node, PARTIAL, "could not be kept either:\n  1 message for queue 'amq.dlq.orders'", "restore", folder, "-p", "/",
                 "--whole-vhost", "--append")

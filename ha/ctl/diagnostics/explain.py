@@ -1,6 +1,7 @@
 """Why a queue, a node or a message is where it is, and what could happen to it; where replicas are. Not in RabbitMQ's tools."""
 
 import json
+from typing import Any
 
 from ..cli.formatters import Message, Report, Rows
 from ..cli.outcome import DATA, TEMPORARY, UNAVAILABLE, BadUsage, Failure
@@ -8,6 +9,7 @@ from ..client import facts, queue_names
 from ..client.api import path_of
 from ..cluster.cluster import members_of
 from ..commands import OWN, command
+from ..version import LEVEL_OF_VERSION_1_1
 from .explain_consumers import holder_lines, reader_lines
 
 SECTION = "Monitoring, observability and health checks"
@@ -30,7 +32,9 @@ SETTINGS = (
     ("x-max-unacked", "max-unacked", "consumers hold at most {} unacknowledged messages in total"),
     ("x-delayed-retry-delays", "delayed-retry-delays", "the retry delays are {}"),
 )
-BOTH_APPLY = ("delivery-rate", "delivery-burst", "max-unacked")     # The lower of the argument and the policy limits the queue.
+# The lower of the argument and the policy limits the queue.
+BOTH_APPLY = ("message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit", "delivery-rate", "delivery-burst",
+              "max-unacked")
 
 
 def check_words(call):
@@ -80,15 +84,19 @@ def explain_queue(call):
     lines = [f"Queue '{queue['name']}' in vhost '{call.vhost}' was declared as {queue.get('type', 'classic')}"
              f"{', durable' if queue.get('durable') else ', transient'}"
              f"{', exclusive' if queue.get('exclusive') else ''}.", *where_it_is(call, queue), *what_waits(queue),
-             *holder_lines(queue), *reader_lines(call, queue), *limits_of(queue), *bound_to(call, queue)]
+             *holder_lines(queue), *reader_lines(call, queue), *limits_of(queue), *jms_lines(call, queue), *bound_to(call, queue)]
     return lines, queue
 
 
-def has_witness(call) -> bool:
+def visible_cluster(call) -> dict[str, Any]:
     try:
-        return any(member.get("witness") for member in call.api.get("/api/cluster/members")["members"])
+        return call.api.get("/api/cluster/members")
     except Failure:     # The user may lack the monitoring tag.
-        return False
+        return {}
+
+
+def has_witness(call) -> bool:
+    return any(member.get("witness") for member in visible_cluster(call).get("members", []))
 
 
 def where_it_is(call, queue):
@@ -151,20 +159,30 @@ def what_waits(queue):
         yield "The queue has no consumers." if unacked else "The queue is idle: it has no messages and no consumers."
 
 
-def with_unit(key: str | None, value: object) -> object:
-    return f"{value}/s" if key == "delivery-rate" and "/" not in str(value) else value
+def describe(sentence: str, key: str | None, value: object) -> str:
+    if key == "delivery-limit" and str(value).startswith("-"):
+        return "there is no limit on redeliveries"
+    return sentence.format(f"{value}/s" if key == "delivery-rate" and "/" not in str(value) else value)
 
 
 def limits_of(queue):
     arguments, policy = queue.get("arguments") or {}, queue.get("effective_policy_definition") or {}
     for argument, key, sentence in SETTINGS:
         if argument in arguments:
-            yield f"Set by the argument {argument}: {sentence.format(with_unit(key, arguments[argument]))}."
+            yield f"Set by the argument {argument}: {describe(sentence, key, arguments[argument])}."
         if key in policy and (argument not in arguments or key in BOTH_APPLY):
             names = [name for name in (queue.get("policy"), queue.get("operator_policy")) if name]
-            yield f"Set by the policy {' and '.join(map(format, names))}: {sentence.format(with_unit(key, policy[key]))}."
-    if name := queue_names.dead_letter_queue_of(queue):
-        yield f"Set by the default for JMS queues: a message that is rejected or keeps failing moves to queue '{name}'."
+            yield f"Set by the policy {' and '.join(map(format, names))}: {describe(sentence, key, policy[key])}."
+
+
+def jms_lines(call, queue: dict[str, Any]) -> list[str]:
+    if not (name := queue_names.dead_letter_queue_of(queue)):
+        return []
+    arguments, policy = queue.get("arguments") or {}, queue.get("effective_policy_definition") or {}
+    given = [str(limit) for limit in (arguments.get("x-delivery-limit"), policy.get("delivery-limit")) if limit is not None]
+    failing = "" if given and all(limit.startswith("-") for limit in given) else " or keeps failing"
+    when = "" if visible_cluster(call).get("level", 0) >= LEVEL_OF_VERSION_1_1 else ", once all nodes run version 1.1 or later"
+    return [f"Set by the default for JMS queues{when}: a message that is rejected{failing} moves to queue '{name}'."]
 
 
 def bound_to(call, queue):

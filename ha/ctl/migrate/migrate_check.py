@@ -8,6 +8,7 @@ from ..cli.outcome import Failure
 from ..client.api import path_of
 from ..server.plugins import BUILT_IN
 from ..topology import definitions
+from ..version import LEVEL_OF_VERSION_1_1
 from . import migrate_changes, migrate_clients, migrate_definitions, migrate_limits, migrate_link
 from .migrate_brokers import OWN_NAME, Broker, Item, Key, Rabbit, is_stream, key_of, length_of, named, setting_of
 from .migrate_definitions import VERSION_KEYS, Snapshot
@@ -17,7 +18,6 @@ from .migrate_merge import CREATE, DELETE, Following, History, Merge
 from .migrate_state import Store
 from .migrate_stream_client import StreamRefused, reading
 
-LEVEL_NEEDED = 14
 MESSAGE_OVERHEAD = 200      # bytes for a message's properties and index entry, which RabbitMQ's figures leave out
 SAMPLE_CHUNKS = 20          # RabbitMQ does not report the size of a stream
 IGNORED_SETTINGS = ("queue-mode", "queue-version", "max-in-memory-length", "max-in-memory-bytes", "stream-filter-size-bytes",
@@ -86,7 +86,7 @@ class Plan:
 
 
 def check_level(warren: Broker) -> None:
-    if (warren.api.find("/api/cluster/members") or {}).get("level", 0) < LEVEL_NEEDED:
+    if (warren.api.find("/api/cluster/members") or {}).get("level", 0) < LEVEL_OF_VERSION_1_1:
         raise Failure(f"{warren.api.url} is not a Warren cluster of version 1.1 or later; upgrade all its nodes first")
 
 

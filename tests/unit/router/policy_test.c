@@ -474,8 +474,14 @@ static void only_a_policy_for_dead_letters_limits_them(void **state)
     struct topology *t = topology_create(1);
     const char *limits = "{\"message-ttl\":9,\"max-length\":2,\"max-length-bytes\":7}";
     raise_level(t, LEVEL_OF_VERSION_1_1);
-    for (int is_aimed = 0; is_aimed < 2; is_aimed++) {
-        set_policy(t, "p", "queues", 0, is_aimed ? "^amq.dlq" : "orders", limits);
+    const struct {
+        const char *pattern;
+        bool is_aimed;
+    } cases[] = {{"", false},        {"orders", false},  {"^(?!dlq)", false}, {"^(?!.*[.]dlq$)", false},
+                 {"^amq.dlq", true}, {"amq.dlq.", true}, {"^amq[.]dlq", true}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        bool is_aimed = cases[i].is_aimed;
+        set_policy(t, "p", "queues", 0, cases[i].pattern, limits);
         struct queue_settings settings = jms_settings(t, "amq.dlq.orders", true);
         assert_int_equal(settings.message_ttl_ms, is_aimed ? 9 : QUEUE_NO_LIMIT);
         assert_int_equal(settings.max_length, is_aimed ? 2 : QUEUE_NO_LIMIT);
