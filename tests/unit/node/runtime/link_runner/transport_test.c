@@ -102,9 +102,10 @@ static void a_line_without_an_answer_is_given_up(void **state)
         connect(waiting[i], (struct sockaddr *)&a, sizeof a);
     }
     struct client_uri uri = {.host = "127.0.0.1", .port = ntohs(a.sin_port), .timeout_ms = 100};
-    setup_to(&b, &uri);
-    assert_int_equal(client_state(b.client), CLIENT_OPENING);
+    uint64_t began_ns = uv_hrtime();
+    setup_to(&b, &uri); /* On a busy machine, the timeout can pass in here. */
     while (client_state(b.client) != CLIENT_CLOSED) uv_run(&b.loop, UV_RUN_ONCE);
+    assert_true((uv_hrtime() - began_ns) / 1000000 >= 90); /* The loop's clock is coarser. */
     assert_non_null(strstr(client_reason(b.client), "timed out"));
     transport_finish(b.transport);
     uv_run(&b.loop, UV_RUN_DEFAULT);
