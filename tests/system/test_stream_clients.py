@@ -80,6 +80,10 @@ RACES = [
     ("e2e/declare_consumer.test.ts", "await client.closeConsumer(consumer1.extendedId)\n",
      "await eventually(() => expect(messagesFromFirstConsumer.length).above(50))\n"
      "await client.closeConsumer(consumer1.extendedId)\n"),
+    # StoreOffset has no response, and the query goes through another connection, so it can arrive first.
+    ("e2e/consumer_offset.test.ts", "await consumer.close()\n",
+     "await consumer.close()\n"
+     "await eventually(() => client.queryOffset({ stream: streamName, reference: referenceName }), 10000)\n"),
     # The management API can show a message before its confirm has reached the client.
     *(("e2e/publish_confirm.test.ts", check, "await eventually(() => expect(publishResponses).not.empty)\n" + check)
       for check in ("expect(publishResponses).eql([{ error: null, ids: [publishingId] }])",

@@ -112,6 +112,23 @@ def test_leaders_die() -> None:
         reader.close()
 
 
+def test_offset_stored_during_failover() -> None:
+    """An offset that is stored while the stream has no leader is kept, although its connection closes at once"""
+    base, set_up = settings()
+    with kit.cluster(settings=set_up) as cluster:
+        setup = Client("127.0.0.1", base + 1)
+        create(setup, "log")
+        leader = kit.wait_for("a leader", lambda: cluster.leader("log"))
+        setup.close()
+        reader, asker = (Client("127.0.0.1", base + node.number) for node in kit.others(cluster, leader))
+        kit.kill(leader)
+        reader.store_offset("log", "reader", 7)
+        reader.close()
+        kit.wait_for("the stored offset", lambda: asker.ask_plainly(QUERY_OFFSET, text("reader") + text("log")).endswith(
+            struct.pack(">Q", 7)))
+        asker.close()
+
+
 def test_one_address() -> None:
     """Behind HAProxy any connection is the right one; its node dies: the publisher makes no double, the reader no gap"""
     base, set_up = settings()
