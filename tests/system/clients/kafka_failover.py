@@ -48,11 +48,24 @@ def confluent_consume(address: str, topic: str) -> None:
     consumer.close()
 
 
+def skip_closed_connections() -> None:
+    """python3-kafka 2.0.2 raises ValueError if a connection closes between the queuing of a request and the next poll."""
+    from kafka.client_async import KafkaClient
+
+    register = KafkaClient._register_send_sockets
+
+    def register_open(client: Any) -> None:
+        client._sending.difference_update([connection for connection in list(client._sending) if connection._sock is None])
+        register(client)
+    KafkaClient._register_send_sockets = register_open
+
+
 def python_produce(address: str, topic: str) -> None:
     """This library has no idempotence. It sends one record at a time without retries, so that every repetition is reported."""
     from kafka import KafkaProducer
     from kafka.errors import KafkaError
 
+    skip_closed_connections()
     producer = KafkaProducer(bootstrap_servers=address, acks="all", retries=0, compression_type="snappy", api_version_auto_timeout_ms=30000)
     for key, value in records():
         while True:
@@ -69,6 +82,7 @@ def python_produce(address: str, topic: str) -> None:
 def python_consume(address: str, topic: str) -> None:
     from kafka import KafkaConsumer
 
+    skip_closed_connections()
     consumer = KafkaConsumer(topic, bootstrap_servers=address, group_id=topic, auto_offset_reset="earliest", heartbeat_interval_ms=500,
                              session_timeout_ms=45000, auto_commit_interval_ms=200, api_version_auto_timeout_ms=30000)
     while not stopping.is_set():
