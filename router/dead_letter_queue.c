@@ -32,7 +32,8 @@ bool dead_letter_queue_ignores_key(struct slice name, const char *key)
 static bool is_aimed_at_dead_letters(struct slice pattern)
 {
     split_prefix(&pattern, "^");
-    return split_begins(pattern, "amq\\.dlq") || split_begins(pattern, "amq.dlq") || split_begins(pattern, "amq[.]dlq");
+    return split_prefix(&pattern, "amq\\.dlq") || split_prefix(&pattern, "amq.dlq") ||
+           split_prefix(&pattern, "amq[.]dlq");
 }
 
 bool dead_letter_queue_ignores_limit(struct slice name, const char *key, struct slice pattern)
