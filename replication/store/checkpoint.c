@@ -350,11 +350,12 @@ struct location checkpoint_add_raw(struct checkpoint *c, struct slice bytes)
 
 /* --- writing, on the executor --- */
 
-void segment_put_record_header(struct buf *b, struct location where, struct slice content)
+void segment_put_record_header(struct buf *b, struct location where, struct slice content,
+                               const struct foreground *foreground)
 {
     CHECK(where.size == content.size);
     buf_put_le32(b, where.size);
-    buf_put_le64(b, record_checksum(where.segment, where.offset, content));
+    buf_put_le64(b, record_checksum_throttled(where.segment, where.offset, content, foreground));
 }
 
 /* What is gathered, and what follows it. */
@@ -428,9 +429,10 @@ static int read_moved(struct checkpoint *c, const struct item *item, struct buf 
         fs->pread(c->from_file, buf_reserve(bytes, size), size, item->from.offset - RECORD_HEADER_SIZE, &got, &c->err);
     if (code) return code;
     struct reader r = reader_of(slice_of(bytes->data, got));
+    struct slice content = slice_of(bytes->data + RECORD_HEADER_SIZE, item->from.size);
     bool sound = reader_le32(&r) == item->from.size &&
-                 reader_le64(&r) == record_checksum(item->from.segment, item->from.offset,
-                                                    slice_of(bytes->data + RECORD_HEADER_SIZE, item->from.size));
+                 reader_le64(&r) == record_checksum_throttled(item->from.segment, item->from.offset, content,
+                                                              c->store->params.foreground);
     if (got != size || !sound)
         return (int)err_set(&c->err, ERR_CORRUPT, "%s: the record at offset %u is damaged", path,
                             item->from.offset - RECORD_HEADER_SIZE);
@@ -444,7 +446,8 @@ static int skip_borrowed(struct checkpoint *c, const struct item *item)
     struct mapped_extent *first = &c->ranges[c->range_count].extent;
     CHECK(first->at == c->written);
     CHECK(first->at + RECORD_HEADER_SIZE == item->where.offset);
-    segment_put_record_header(&c->pending, item->where, slice_of(item->data, item->where.size));
+    segment_put_record_header(&c->pending, item->where, slice_of(item->data, item->where.size),
+                              c->store->params.foreground);
     memcpy(first->head, c->pending.data, RECORD_HEADER_SIZE);
     buf_clear(&c->pending);
     while (c->written < item->where.offset + item->where.size) c->written += c->ranges[c->range_count++].extent.size;
@@ -466,7 +469,7 @@ static int write_item(struct checkpoint *c, const struct item *item, struct buf 
         content.data = scratch->data + RECORD_HEADER_SIZE;
     }
     CHECK(c->written + c->pending.size + RECORD_HEADER_SIZE == item->where.offset);
-    segment_put_record_header(&c->pending, item->where, content);
+    segment_put_record_header(&c->pending, item->where, content, c->store->params.foreground);
     if (content.size >= WRITE_SIZE) return write_with(c, content);
     buf_put_slice(&c->pending, content);
     return c->pending.size >= WRITE_SIZE ? write_pending(c) : 0;

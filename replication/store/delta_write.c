@@ -58,7 +58,7 @@ struct location delta_add(struct delta *d, struct slice content)
         CHECK(delta_keep(d, d->open->id));
     }
     struct location where = {d->open->id, d->open->size + RECORD_HEADER_SIZE, (uint32_t)content.size};
-    segment_put_record_header(&d->unwritten, where, content);
+    segment_put_record_header(&d->unwritten, where, content, NULL);
     buf_put_slice(&d->unwritten, content);
     d->open->size += RECORD_HEADER_SIZE + where.size;
     store->disk += RECORD_HEADER_SIZE + where.size;

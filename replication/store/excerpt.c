@@ -159,7 +159,7 @@ int excerpt_convert(struct excerpt *e, struct buf *bytes, uint32_t *offset, stru
         if (r.failed) break;
         if (checksum != record_checksum(e->source, rest.from + RECORD_HEADER_SIZE, content))
             return damaged_at(e, rest.from, err);
-        segment_put_record_header(bytes, (struct location){e->id, rest.to + RECORD_HEADER_SIZE, size}, content);
+        segment_put_record_header(bytes, (struct location){e->id, rest.to + RECORD_HEADER_SIZE, size}, content, NULL);
         buf_put_slice(bytes, content);
         at += RECORD_HEADER_SIZE + size;
     }

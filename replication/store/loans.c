@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "replication/log/lend.h"
 #include "replication/store/store_internal.h"
+#include "replication/sys/throttle.h"
 
 enum {
     BODY_BYTES_MIN = 8 << 10, /* Smaller bodies would make reading slower than the second write does. */
@@ -75,8 +76,12 @@ static void add_origin(struct loans *loans, struct part bytes, uint64_t position
     if (loans->origin_count == ORIGINS_MAX) loans_forget_origins(loans);
     struct origin *origin = origin_create((struct origin){bytes.blob, bytes.offset, bytes.size, position, NULL});
     struct origin *earlier = map_u64_set(&loans->origins, (uintptr_t)bytes.blob, origin);
-    if (earlier && earlier->offset + earlier->size <= bytes.offset) origin->earlier = earlier;
-    else origins_destroy(earlier);
+    if (earlier && earlier->offset + earlier->size <= bytes.offset) {
+        origin->earlier = earlier;
+        earlier->later = origin;
+    } else {
+        origins_destroy(earlier);
+    }
     loans->origin_count++;
 }
 
@@ -122,11 +127,17 @@ void store_note_entry(struct store *store, const struct entry *entry, const stru
         if (entry->parts[i].size >= body_bytes_min(loans)) add_origin(loans, entry->parts[i], position);
 }
 
-/* Returns the position of the first byte in the log, or 0. Lowers `*size` to the bytes that follow it there. */
-static uint64_t find_position(const struct loans *loans, struct part bytes, uint32_t *size)
+/* Returns the last origin that begins at or before this offset of the blob, or NULL. */
+static const struct origin *find_origin(const struct loans *loans, const struct blob *blob, uint32_t offset)
 {
-    const struct origin *origin = map_u64_get(&loans->origins, (uintptr_t)bytes.blob);
-    while (origin && origin->offset > bytes.offset) origin = origin->earlier;
+    const struct origin *origin = map_u64_get(&loans->origins, (uintptr_t)blob);
+    while (origin && origin->offset > offset) origin = origin->earlier;
+    return origin;
+}
+
+/* Returns the position of the first byte in the log, or 0. Lowers `*size` to the bytes that follow it there. */
+static uint64_t position_in(const struct origin *origin, struct part bytes, uint32_t *size)
+{
     if (!origin || bytes.offset - origin->offset >= origin->size) return 0;
     uint32_t skipped = bytes.offset - origin->offset;
     if (*size > origin->size - skipped) *size = origin->size - skipped;
@@ -253,23 +264,32 @@ static struct density *density_for(struct loans *loans, const struct loan_reques
     return request->file.is_segment ? &loans->queues : &loans->streams;
 }
 
+/* Only a checkpoint pauses. The writer of a stream does not, because its whole group may wait for it (runs_behind()). */
+static const struct foreground *foreground_for(const struct store *store, const struct loan_request *request)
+{
+    return request->file.is_segment && request->body.size >= THROTTLE_LARGE_BYTES ? store->params.foreground : NULL;
+}
+
 /* A body has one range for each fragment that it came in. */
-static void add_ranges(struct store *store, const struct loan_request *request, struct range_list *list)
+static void add_ranges(struct store *store, const struct loan_request *request, const struct origin *origin,
+                       struct range_list *list)
 {
     struct loans *loans = &store->loans;
+    const struct foreground *foreground = foreground_for(store, request);
     struct mapped_extent extent = {.at = request->at, .head_size = (uint8_t)request->head.size};
     if (request->head.size) memcpy(extent.head, request->head.data, request->head.size);
     for (struct part rest = request->body; rest.size; extent = (struct mapped_extent){.at = extent.at + extent.size}) {
         struct log_place place = {0};
         uint32_t size = rest.size;
-        uint64_t position = find_position(loans, rest, &size);
+        while (origin->later && origin->later->offset <= rest.offset) origin = origin->later;
+        uint64_t position = position_in(origin, rest, &size);
         extent.size = extent.head_size + size;
         if (position && log_lend(loans->log, position, &place)) {
             note_loan(loans, density_for(loans, request), record_loan(store, request, place, &extent), extent.size);
             if (position + size > list->end_position) list->end_position = position + size;
         }
         list->items = mem_grow(list->items, &list->capacity, list->count + 1, sizeof *list->items);
-        list->items[list->count++] = (struct borrowed_range){extent, part_slice(rest).data, place.sequence};
+        list->items[list->count++] = (struct borrowed_range){extent, part_slice(rest).data, place.sequence, foreground};
         rest.offset += size;
         rest.size -= size;
     }
@@ -290,13 +310,14 @@ bool loans_choose(struct store *store, const struct loan_request *request, struc
     uint32_t size = request->body.size;
     CHECK(request->head.size <= EXTENT_HEAD_MAX);
     bool is_large = loans->log && !loans->cannot_link && size >= body_bytes_min(loans);
-    uint64_t position = is_large ? find_position(loans, request->body, &size) : 0;
+    const struct origin *origin = is_large ? find_origin(loans, request->body.blob, request->body.offset) : NULL;
+    uint64_t position = position_in(origin, request->body, &size);
     if (!position) {
         note_small_body(density_for(loans, request), request->queue);
         return false;
     }
     if (!(is_wanted(loans, request, position) || loans->bounds.borrows_all) || loans_lack_space(store)) return false;
-    add_ranges(store, request, list);
+    add_ranges(store, request, origin, list);
     loans->figures.queue_bodies += request->file.is_segment;
     loans->figures.stream_bodies += !request->file.is_segment;
     return true;

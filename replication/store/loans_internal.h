@@ -37,7 +37,7 @@ struct origin {
     const struct blob *blob; /* is only compared, and may have been freed */
     uint32_t offset, size;
     uint64_t position;
-    struct origin *earlier; /* with the same address */
+    struct origin *earlier, *later; /* with the same address */
 };
 
 /* Tells whether the large bodies of one queue or stream have recently made up most of the log. */

@@ -31,6 +31,7 @@ struct borrowed_range {
     struct mapped_extent extent;
     const uint8_t *body;
     uint64_t sequence; /* of the log's file. 0: The body is not durable there, and must be copied. */
+    const struct foreground *foreground; /* The comparison with the log pauses for it. May be NULL. */
 };
 
 /* Writes ranges, in ascending order, at the end of a file that was opened through a struct mapped_fs. A body is borrowed

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "replication/log/lend.h"
 #include "replication/store/mapped_internal.h"
+#include "replication/sys/throttle.h"
 
 enum { STEP_BYTES = 128 << 10 }; /* are compared or copied at once */
 
@@ -16,6 +17,7 @@ struct change {
     struct file *map;
     struct open_link link;
     struct buf bytes;
+    struct throttle throttle;
     struct err *err;
 };
 
@@ -49,11 +51,15 @@ static int read_step(struct change *c, const struct mapped_extent *extent, size_
 static bool link_has_body(struct change *c, const struct borrowed_range *range)
 {
     const struct mapped_extent *extent = &range->extent;
-    for (size_t done = 0; done < extent->size - extent->head_size; done += c->bytes.size)
-        if (read_step(c, extent, done, NULL) || !c->bytes.size ||
-            memcmp(c->bytes.data, range->body + done, c->bytes.size) != 0)
-            return false;
-    return true;
+    bool is_equal = true;
+    c->throttle.foreground = range->foreground;
+    for (size_t done = 0; is_equal && done < extent->size - extent->head_size; done += c->bytes.size) {
+        if (range->foreground) throttle_sleep(&c->throttle);
+        is_equal = !read_step(c, extent, done, NULL) && c->bytes.size &&
+                   !memcmp(c->bytes.data, range->body + done, c->bytes.size);
+    }
+    throttle_end(&c->throttle);
+    return is_equal;
 }
 
 static bool can_borrow(struct change *c, const char *log_directory, const struct borrowed_range *range,

@@ -1,12 +1,32 @@
 /* Contents come back from segments: block by block, ahead of the reader, each record proven by its checksum. */
 #include "base/hash.h"
 #include "replication/store/store_internal.h"
+#include "replication/sys/throttle.h"
 
 enum { BLOCKS_AHEAD = 2 /* of a reader: on a busy machine one alone comes too late, and all behind it waits */ };
 
+static uint64_t checksum_seed(uint32_t segment, uint32_t offset)
+{
+    return (uint64_t)segment << 32 | offset;
+}
+
 uint64_t record_checksum(uint32_t segment, uint32_t offset, struct slice content)
 {
-    return hash_bytes(content.data, content.size, (uint64_t)segment << 32 | offset);
+    return hash_bytes(content.data, content.size, checksum_seed(segment, offset));
+}
+
+static void add_to_hash(void *hash, struct slice bytes)
+{
+    hash_stream_add(hash, bytes.data, bytes.size);
+}
+
+uint64_t record_checksum_throttled(uint32_t segment, uint32_t offset, struct slice content,
+                                   const struct foreground *foreground)
+{
+    if (!throttle_applies(foreground, content.size)) return record_checksum(segment, offset, content);
+    struct hash_stream *hash = hash_stream_create_seeded(checksum_seed(segment, offset));
+    throttle_in_steps(foreground, content, add_to_hash, hash);
+    return hash_stream_finish(hash);
 }
 
 /* How many bytes from the start are sound records. */

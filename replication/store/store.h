@@ -77,6 +77,7 @@ struct store_params {
      * damage.h instead. */
     void (*failed)(void *arg, const struct err *err);
     void *arg;
+    const struct foreground *foreground; /* A checkpoint pauses for it within a large message. May be NULL. */
 };
 
 /* What the current manifest says; manifest.size == 0: there is none. Slices borrow from the store until the next

@@ -172,7 +172,9 @@ bool segment_has_idle_waste(const struct segment *s);
 /* checkpoint.c: what the checkpoint names of runs is written, or will not be. */
 void store_checkpoint_go(struct checkpoint *c);
 void store_checkpoint_fail(struct checkpoint *c, const struct err *err);
-void segment_put_record_header(struct buf *b, struct location where, struct slice content);
+/* Blocks unless `foreground` is NULL, as record_checksum_throttled() does. */
+void segment_put_record_header(struct buf *b, struct location where, struct slice content,
+                               const struct foreground *foreground);
 
 /* damage.c: `mark` is the `damaged` field of a segment or a run. */
 void damage_mark(struct store *store, enum file_damage *mark, const struct err *err, bool blocks_reader);
@@ -199,5 +201,8 @@ bool content_is_intact(struct location where, struct part content, size_t size);
 void tiles_forget(struct store *store, const struct segment *s); /* NULL frees the whole cache. */
 void tiles_shrink(struct store *store);
 uint64_t record_checksum(uint32_t segment, uint32_t offset, struct slice content);
+/* Gives the same result, but sleeps between the steps of a large content while small messages arrive. */
+uint64_t record_checksum_throttled(uint32_t segment, uint32_t offset, struct slice content,
+                                   const struct foreground *foreground);
 
 #endif

@@ -18,7 +18,6 @@
 enum {
     BULK_STEP = 512 << 10,      /* bytes that the disk gets, or gets back, at a time */
     THROTTLED_STEP = 128 << 10, /* ... of a large message beside small ones */
-    LARGE = 2 << 20,            /* bytes of one part or read: that is one message, as small ones come in less */
     DIRECT_ALIGN = 4096,        /* of the memory, the offset and the size of a read with O_DIRECT */
 };
 
@@ -79,7 +78,7 @@ static bool read_directly(struct file *f, void *data, size_t size, uint64_t offs
 
 static int posix_pread(struct file *f, void *data, size_t size, uint64_t offset, size_t *got, struct err *err)
 {
-    struct throttle throttle = {size >= LARGE ? f->foreground : NULL};
+    struct throttle throttle = {size >= THROTTLE_LARGE_BYTES ? f->foreground : NULL};
     int code = 0;
     if (f->uncached && read_directly(f, data, size, offset, got, &code, err)) return code;
     if (f->uncached) posix_fadvise(f->fd, (off_t)offset, (off_t)size, POSIX_FADV_DONTNEED);
@@ -125,7 +124,7 @@ static int cut(struct iovec *parts, int count, size_t size)
 static bool has_large_part(const struct iovec *parts, int count)
 {
     for (int i = 0; i < count; i++)
-        if (parts[i].iov_len >= LARGE) return true;
+        if (parts[i].iov_len >= THROTTLE_LARGE_BYTES) return true;
     return false;
 }
 
@@ -243,7 +242,8 @@ static int posix_unlink_bulk(struct fs *fs, const char *path, struct err *err)
     int fd = foreground_is_active(throttle.foreground) ? open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW) : -1;
     int code = posix_unlink(fs, path, err);
     if (fd < 0) return code;
-    bool in_steps = !code && !fstat(fd, &st) && !st.st_nlink && st.st_size >= LARGE && name_stays_gone(fs, path);
+    bool in_steps = !code && !fstat(fd, &st) && !st.st_nlink && st.st_size >= THROTTLE_LARGE_BYTES &&
+                    name_stays_gone(fs, path);
     for (off_t size = in_steps ? st.st_size : 0; size > 0 && foreground_is_active(throttle.foreground);) {
         throttle_sleep(&throttle);
         size = (size - 1) / BULK_STEP * BULK_STEP;

@@ -74,3 +74,23 @@ void throttle_sleep(struct throttle *t)
     if (left.tv_nsec) nanosleep(&left, NULL); /* what a signal cuts off is owed */
     throttle_begin(t);
 }
+
+bool throttle_applies(const struct foreground *f, size_t size)
+{
+    return size >= THROTTLE_LARGE_BYTES && foreground_is_active(f);
+}
+
+void throttle_in_steps(const struct foreground *f, struct slice bytes, void (*work)(void *arg, struct slice step),
+                       void *arg)
+{
+    if (!throttle_applies(f, bytes.size)) {
+        work(arg, bytes);
+        return;
+    }
+    struct throttle throttle = {f};
+    for (size_t done = 0; done < bytes.size; done += THROTTLE_STEP_BYTES) {
+        size_t left = bytes.size - done;
+        throttle_sleep(&throttle);
+        work(arg, slice_of(bytes.data + done, left < THROTTLE_STEP_BYTES ? left : THROTTLE_STEP_BYTES));
+    }
+}

@@ -12,12 +12,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/slice.h"
+
 enum {
     FOREGROUND_MS = 250, /* for so long after a small message the next one is expected */
     FOREGROUND_FULL_BYTES_A_MS =
         32 << 10,              /* of small messages: they are bulk work themselves, and checkpoints must keep up */
     THROTTLE_PAUSE_FACTOR = 2, /* of what a step took */
     THROTTLE_PAUSE_MAX_MS = 8, /* a disk that has hung for a moment is not left idle for long */
+    THROTTLE_LARGE_BYTES = 2 << 20,  /* A part or a read of this size is one message. Small messages come in less. */
+    THROTTLE_STEP_BYTES = 256 << 10, /* of throttle_in_steps() */
 };
 
 struct foreground {
@@ -47,5 +51,11 @@ uint64_t throttle_end(struct throttle *t);
 uint64_t throttle_pause_ms(const struct throttle *t);
 /* For a thread that may block: ends the step, sleeps for the pause, and begins the next. */
 void throttle_sleep(struct throttle *t);
+
+/* Returns whether work on a message of this size must pause now. `f` may be NULL. */
+bool throttle_applies(const struct foreground *f, size_t size);
+/* Passes a message to `work`: at once, or in steps with sleeps between them if the throttle applies. */
+void throttle_in_steps(const struct foreground *f, struct slice bytes, void (*work)(void *arg, struct slice step),
+                       void *arg);
 
 #endif

@@ -213,7 +213,8 @@ static int open_store(struct engine *e, uint32_t id, struct err *err)
                                      e->rebuilds[id].awaits_source || !rebuild_can_repair(e, id, ERR_CORRUPT),
                                  .disk = &e->disk,
                                  .failed = on_store_failed,
-                                 .arg = e};
+                                 .arg = e,
+                                 .foreground = e->params.foreground};
     int code = store_open(&e->groups[id].store, &store, err);
     if (!code) store_choose_lineage(e->groups[id].store);
     return code;

@@ -9,6 +9,7 @@
 #include "replication/log/scrub.h"
 #include "replication/store/store_internal.h"
 #include "replication/store/verify.h"
+#include "replication/sys/throttle.h"
 #include "tests/sim/disk.h"
 
 #define DATA "/g/run-0000000000000001.data"
@@ -48,17 +49,23 @@ static void settle(struct node *n)
     } while (!log_idle(n->log));
 }
 
-static struct entry *entry_for(uint64_t index)
+static struct entry *entry_of_size(uint64_t index, uint32_t size)
 {
-    struct part part = {blob_create(ENTRY_HEADER_SIZE + BODY), 0, ENTRY_HEADER_SIZE + BODY};
+    struct part part = {blob_create(ENTRY_HEADER_SIZE + size), 0, ENTRY_HEADER_SIZE + size};
     for (uint32_t i = 0; i < part.size; i++) part.blob->data[i] = (uint8_t)(index * 31 + i * 7 + i / 256);
     part.blob->data[0] = ENTRY_VERSION;
     return entry_create(ENTRY_COMMAND, index, 1, &part, 1);
 }
 
+static struct entry *entry_for(uint64_t index)
+{
+    return entry_of_size(index, BODY);
+}
+
 static struct part body_of(const struct entry *e)
 {
-    return (struct part){e->parts[0].blob, e->parts[0].offset + ENTRY_HEADER_SIZE, BODY};
+    struct part all = e->parts[0];
+    return (struct part){all.blob, all.offset + ENTRY_HEADER_SIZE, all.size - ENTRY_HEADER_SIZE};
 }
 
 static void apply_to(struct node *n, struct run *run, const struct entry *e)
@@ -515,16 +522,17 @@ static void a_failed_sync_of_a_copy_keeps_the_link_and_fails_the_next_checkpoint
     stop(&n);
 }
 
-/* One body arrives in two fragments, which lie in different entries. */
-static struct entry *log_in_fragments(struct node *n, struct entry *whole)
+/* One body arrives in fragments, which lie in different entries. */
+static struct entry *log_in_fragments(struct node *n, struct entry *whole, uint32_t count)
 {
     struct part chunk = whole->parts[0];
-    for (uint32_t i = 0; i < 2; i++) {
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t from = i * chunk.size / count, to = (i + 1) * chunk.size / count;
         struct entry_piece piece = {.first = !i, .chunk_size = chunk.size};
-        struct part parts[] = {entry_piece_header(&piece), {blob_ref(chunk.blob), i * chunk.size / 2, chunk.size / 2}};
+        struct part parts[] = {entry_piece_header(&piece), {blob_ref(chunk.blob), from, to - from}};
         struct entry *e = entry_create(ENTRY_COMMAND, ++n->applied, 1, parts, 2);
         log_append_entry(n->log, GROUP, e);
-        store_note_entry(n->store, e, i ? whole : NULL);
+        store_note_entry(n->store, e, i == count - 1 ? whole : NULL);
         entry_unref(e);
     }
     return whole;
@@ -541,7 +549,7 @@ static void a_deep_queue_borrows_and_its_segment_can_get_another_name(void **sta
     uint8_t body[BODY];
     start(&n, disk_create());
     run_drop(n.run);
-    for (uint64_t i = 0; i < COUNT; i++) entries[i] = log_in_fragments(&n, entry_for(i));
+    for (uint64_t i = 0; i < COUNT; i++) entries[i] = log_in_fragments(&n, entry_for(i), 2);
     struct checkpoint *c = begin_checkpoint(&n);
     checkpoint_new_queue_segment(c, 9);
     for (int i = 0; i < COUNT; i++) places[i] = checkpoint_add(c, body_of(entries[i]));
@@ -564,6 +572,52 @@ static void a_deep_queue_borrows_and_its_segment_can_get_another_name(void **sta
     stop(&n);
 }
 
+static uint64_t count_clock_reading(void *readings)
+{
+    ++*(unsigned *)readings;
+    return 1;
+}
+
+/* Writes one message into a stream and a queue's segment while small messages arrive, and verifies both files.
+ * Returns how often the checkpoint has read the throttle's clock. */
+static unsigned store_beside_small_messages(uint32_t size, uint32_t fragments)
+{
+    struct node n;
+    unsigned readings = 0;
+    struct foreground foreground = {.now_ns = count_clock_reading, .self = &readings};
+    char path[STORE_PATH_MAX];
+    foreground_note(&foreground, 0, 1);
+    start(&n, disk_create());
+    n.store->params.foreground = &foreground;
+    struct entry *e = log_in_fragments(&n, entry_of_size(1, size), fragments);
+    struct run_line line = {.size = RUN_ENTRY_HEAD + size, .messages = 1, .entries = 1};
+    runs_next_entry(n.store);
+    run_append_message(n.run, &line, body_of(e));
+    struct checkpoint *c = begin_checkpoint(&n);
+    assert_int_equal(readings, 0); /* The stream has been written. */
+    checkpoint_new_queue_segment(c, 9);
+    struct location where = checkpoint_add(c, body_of(e));
+    end_checkpoint(&n, c);
+    segment_path(n.store, segment_find(n.store, where.segment), path);
+    assert_in_range(disk_file_size(n.disk, path), 1, OWN_START); /* Every fragment is borrowed. */
+    uint8_t *body = mem_alloc(size);
+    assert_int_equal(store_read_now(n.store, where.segment, where.offset, body, size, NULL), 0);
+    assert_memory_equal(body, part_slice(body_of(e)).data, size);
+    assert_true(stream_is_intact(&n));
+    mem_free(body);
+    entry_unref(e);
+    stop(&n);
+    return readings;
+}
+
+static void only_a_checkpoint_pauses_and_only_within_a_large_message(void **state)
+{
+    (void)state;
+    enum { FRAGMENTS = 128 };
+    assert_int_equal(store_beside_small_messages(THROTTLE_LARGE_BYTES / 2, FRAGMENTS), 0);
+    assert_true(store_beside_small_messages(THROTTLE_LARGE_BYTES + 7, FRAGMENTS) > 2 * FRAGMENTS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -583,6 +637,7 @@ int main(void)
         cmocka_unit_test(a_full_disk_delays_the_write_and_the_copy_back),
         cmocka_unit_test(a_failed_sync_of_a_copy_keeps_the_link_and_fails_the_next_checkpoint),
         cmocka_unit_test(a_deep_queue_borrows_and_its_segment_can_get_another_name),
+        cmocka_unit_test(only_a_checkpoint_pauses_and_only_within_a_large_message),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

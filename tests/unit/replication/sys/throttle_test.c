@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "base/mem.h"
 #include "replication/sys/throttle.h"
 
 enum { MS = 1000000 /* ns */ };
@@ -75,6 +76,42 @@ static void nothing_is_throttled_at_full_load(void **state)
     }
 }
 
+struct steps {
+    const uint8_t *next;
+    unsigned count;
+};
+
+static void count_step(void *arg, struct slice step)
+{
+    struct steps *steps = arg;
+    assert_ptr_equal(step.data, steps->next);
+    steps->next += step.size;
+    steps->count++;
+}
+
+static unsigned count_steps(const struct foreground *f, size_t size)
+{
+    uint8_t *bytes = mem_zalloc(size);
+    struct steps steps = {bytes};
+    throttle_in_steps(f, slice_of(bytes, size), count_step, &steps);
+    assert_ptr_equal(steps.next, bytes + size);
+    mem_free(bytes);
+    return steps.count;
+}
+
+static void only_a_large_message_beside_small_ones_is_divided(void **state)
+{
+    (void)state;
+    uint64_t now_ns = MS;
+    struct foreground f = {.now_ns = read_clock, .self = &now_ns};
+    assert_int_equal(count_steps(NULL, THROTTLE_LARGE_BYTES), 1);
+    assert_int_equal(count_steps(&f, THROTTLE_LARGE_BYTES), 1);
+    foreground_note(&f, now_ns / MS, 1);
+    assert_int_equal(count_steps(&f, THROTTLE_LARGE_BYTES - 1), 1);
+    assert_int_equal(count_steps(&f, THROTTLE_LARGE_BYTES), THROTTLE_LARGE_BYTES / THROTTLE_STEP_BYTES);
+    assert_int_equal(count_steps(&f, THROTTLE_LARGE_BYTES + 1), THROTTLE_LARGE_BYTES / THROTTLE_STEP_BYTES + 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -82,6 +119,7 @@ int main(void)
         cmocka_unit_test(short_pauses_add_up_and_long_ones_are_cut),
         cmocka_unit_test(a_thread_sleeps_for_its_pause),
         cmocka_unit_test(nothing_is_throttled_at_full_load),
+        cmocka_unit_test(only_a_large_message_beside_small_ones_is_divided),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
