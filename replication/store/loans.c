@@ -264,7 +264,7 @@ static struct density *density_for(struct loans *loans, const struct loan_reques
     return request->file.is_segment ? &loans->queues : &loans->streams;
 }
 
-/* Only a checkpoint pauses. The writer of a stream does not, because its whole group may wait for it (runs_behind()). */
+/* The writer of a stream compares without pauses, because its whole group may wait for it (runs_behind()). */
 static const struct foreground *foreground_for(const struct store *store, const struct loan_request *request)
 {
     return request->file.is_segment && request->body.size >= THROTTLE_LARGE_BYTES ? store->params.foreground : NULL;

@@ -172,7 +172,7 @@ bool segment_has_idle_waste(const struct segment *s);
 /* checkpoint.c: what the checkpoint names of runs is written, or will not be. */
 void store_checkpoint_go(struct checkpoint *c);
 void store_checkpoint_fail(struct checkpoint *c, const struct err *err);
-/* Blocks unless `foreground` is NULL, as record_checksum_throttled() does. */
+/* May sleep unless `foreground` is NULL, as record_checksum_throttled() does. */
 void segment_put_record_header(struct buf *b, struct location where, struct slice content,
                                const struct foreground *foreground);
 
