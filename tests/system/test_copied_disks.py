@@ -13,10 +13,12 @@ import faults
 import kit
 from test_config import Resolver
 from test_recover import follow_first_advice
+from test_removals import paused
 
 SMALL = {"cluster.groups": 2, "shards": 2, "wal.file_size": "1MiB"}
 NO_PEERS = dict.fromkeys(f"cluster.peers.{number}" for number in (1, 2, 3))
 SENT = kit.numbered(50)
+TERM_LEAP = 256     # replication/group/term_leap.h
 
 
 def copy_data(node):
@@ -29,6 +31,29 @@ def snapshot(node):
     copy = copy_data(node)
     node.process.send(signal.SIGCONT)
     return copy
+
+
+def take_outdated_copies(cluster, nodes):
+    """Copies the nodes as of one moment, and restarts them in turn, so that the others will recognise the copies.
+
+    Each node returns to Raft groups that have leaders. If it won an election instead, that term would leap as far as the term
+    of the restored copies does.
+    """
+    observer = kit.others(cluster, *nodes)[0]
+    with contextlib.ExitStack() as stack:
+        for node in nodes:
+            stack.enter_context(paused(node))
+        copies = [copy_data(node) for node in nodes]
+    for node in nodes:
+        kit.terminate(node)
+        running = {other.number for other in kit.others(cluster, node)}
+        kit.wait_for("the running nodes lead all Raft groups",
+                     lambda running=running: {group["leader"] for group in observer.get_json("/api/cluster/groups")} <= running)
+        kit.start(cluster, node)
+        cluster.wait_settled(kit.PATIENCE)
+    terms = [int(term) for node in nodes for term in re.findall(r"group leads group=\d+ term=(\d+)", kit.read_log(node))]
+    assert max(terms, default=0) < TERM_LEAP, "a restarted node has won an election"
+    return copies
 
 
 def restore(node, copy):
@@ -458,9 +483,7 @@ def test_a_restored_majority_stops_for_newer_data_and_the_operator_chooses(kept)
     with kit.cluster(settings=SMALL) as cluster:
         *restored, original = cluster.nodes
         wait_for_tokens(cluster)
-        kit.terminate(*restored)
-        copies = [snapshot(node) for node in restored]
-        kit.start(cluster, *restored)
+        copies = take_outdated_copies(cluster, restored)
         kit.terminate(restored[0])
         publish(original)
         kit.start(cluster, restored[0])

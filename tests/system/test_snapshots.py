@@ -1,6 +1,8 @@
 """Snapshots of all disks from different moments give a working cluster again."""
 
+import base64
 import contextlib
+import json
 import subprocess
 import sys
 import uuid
@@ -10,7 +12,7 @@ import pytest
 import kit
 import places
 import witness_kit
-from test_copied_disks import SENT, SMALL, copy_data, publish, received, restore, snapshot, wait_for_tokens
+from test_copied_disks import SENT, SMALL, copy_data, publish, received, restore, snapshot, take_outdated_copies, wait_for_tokens
 from test_recover import findings, on
 from test_removals import paused
 
@@ -88,6 +90,21 @@ def test_staggered_copies_resume(servers, has_witness):
                 assert kit.bodies_of(kit.consume(connection, queue, len(SENT)))[:len(SENT)] == SENT
 
 
+def serve_before_the_latest_starts(cluster, copies):
+    """Restores all nodes but the last, which confirm "meanwhile". The whole cluster then confirms "new"."""
+    *older, latest = cluster.nodes
+    kit.terminate(latest)       # It saves what it has seen of the others.
+    kit.kill(*older)
+    for node, copy in zip(older, copies, strict=True):
+        restore(node, copy)
+    kit.start(cluster, *older)
+    fill(older[0], [b"meanwhile"])
+    latest.start()
+    kit.wait_for("the decision", lambda: any("node resumes_from_copies" in kit.read_log(node) for node in cluster.nodes))
+    wait_until_whole(cluster)
+    fill(latest, [b"new"])
+
+
 @pytest.mark.extended
 @pytest.mark.limit(400)
 def test_older_copies_that_have_served_continue_when_the_latest_one_starts():
@@ -96,23 +113,10 @@ def test_older_copies_that_have_served_continue_when_the_latest_one_starts():
         *older, latest = cluster.nodes
         fill(latest, SENT)
         wait_for_tokens(cluster)
-        kit.terminate(*older)
-        for node in older:
-            snapshot(node)
-        kit.start(cluster, *older)
-        wait_until_whole(cluster)
+        copies = take_outdated_copies(cluster, older)
         publish(latest)
         group = kit.queue_facts(latest, "kept")["group"]
-        kit.terminate(latest)       # It saves what it has seen of the others.
-        kit.kill(*older)
-        for node in older:
-            restore(node, node.dir / "snapshot")
-        kit.start(cluster, *older)
-        fill(older[0], [b"meanwhile"])
-        latest.start()
-        kit.wait_for("the decision", lambda: any("node resumes_from_copies" in kit.read_log(node) for node in older))
-        wait_until_whole(cluster)
-        fill(latest, [b"new"])
+        serve_before_the_latest_starts(cluster, copies)
         for queue in QUEUES:
             with kit.connected(latest) as connection:
                 assert kit.bodies_of(kit.consume(connection, queue, len(SENT) + 2)) == [*SENT, b"meanwhile", b"new"]
@@ -121,6 +125,45 @@ def test_older_copies_that_have_served_continue_when_the_latest_one_starts():
         kit.terminate(latest)       # If the cluster has kept this node's Raft group 0, the export reads the names from it.
         export = subprocess.check_output([kit.binary(), "--export-replica", replica])
         assert export.count(b'"kept"') >= len(SENT)
+
+
+def queues_with_exported(body, node):
+    """Returns the queues that have `body` in the replicas that the stopped node has retired or moved aside."""
+    replicas = [*node.dir.glob("data/retired/[1-9]*"), *node.dir.glob("data/damaged-*/groups/[1-9]*")]
+    lines = b"".join(subprocess.check_output([kit.binary(), "--export-replica", replica]) for replica in replicas).splitlines()
+    return {item["queue"] for item in map(json.loads, lines) if item.get("body_base64") == base64.b64encode(body).decode()}
+
+
+@pytest.mark.limit(400)
+@pytest.mark.parametrize("restarts", [pytest.param(1, marks=pytest.mark.extended), pytest.param(2, marks=pytest.mark.long)])
+def test_what_overruled_copies_have_confirmed_can_be_exported(restarts):
+    """The terms leap between the snapshots too. After one leap either side can win a Raft group, and after two the latest does"""
+    with cluster_of(3, False) as cluster:
+        *older, latest = cluster.nodes
+        fill(latest, SENT)
+        wait_for_tokens(cluster)
+        kit.terminate(*older)
+        copies = [copy_data(node) for node in older]
+        with paused(latest):
+            for restart in range(restarts):
+                if restart:
+                    kit.terminate(*older)
+                kit.start(cluster, *older)
+                fill(older[0], [b"between"])
+        wait_until_whole(cluster)
+        kit.wait_for("the latest node has caught up", lambda: all(kit.has_all(latest, queue) for queue in QUEUES))
+        serve_before_the_latest_starts(cluster, copies)
+        overruled = set()
+        for queue in QUEUES:
+            with kit.connected(latest) as connection:
+                *first, next_body = kit.bodies_of(kit.consume(connection, queue, len(SENT) + 1))
+            assert first == SENT and next_body in (b"meanwhile", b"between")
+            if next_body == b"between":
+                overruled.add(queue)
+        assert restarts == 1 or overruled == set(QUEUES)
+        kit.terminate(*older)
+        for node in older:
+            assert overruled <= queues_with_exported(b"meanwhile", node)
 
 
 def read_manifest(node):
