@@ -83,3 +83,22 @@ uint64_t memory_account_state_allowance(struct memory_account *a, uint64_t now_m
 {
     return u64_max(memory_account_free_bytes(a, now_ms), a->assured_bytes);
 }
+
+uint64_t memory_account_object_allowance(struct memory_account *a, struct memory_objects objects, uint64_t now_ms)
+{
+    uint64_t extra = objects.is_small_client ? a->assured_bytes / 2 : 0;
+    uint64_t usable = a->usable_bytes + extra;
+    if (!a->usable_bytes || measure(a, now_ms) < usable) return MEMORY_UNLIMITED;
+    uint64_t measured_room = minus(usable + a->assured_bytes, measure(a, now_ms));
+    uint64_t estimated_room = minus(usable + (2 * a->assured_bytes), objects.all_bytes);
+    uint64_t assured = minus(a->assured_bytes + extra, objects.kind_bytes);
+    return ALLOWANCE_FACTOR * u64_max(u64_max(measured_room, estimated_room), assured);
+}
+
+uint64_t memory_account_object_limit(struct memory_account *a, uint64_t all_bytes, uint64_t now_ms)
+{
+    if (!a->usable_bytes) return 0;
+    uint64_t lone_user_bytes = (a->usable_bytes + (2 * a->assured_bytes)) / (ALLOWANCE_FACTOR + 1) * ALLOWANCE_FACTOR;
+    uint64_t room = minus(a->usable_bytes, measure(a, now_ms));
+    return u64_max(lone_user_bytes, room ? all_bytes + room : 0);
+}

@@ -67,4 +67,16 @@ uint64_t memory_account_allowance(struct memory_account *a, enum memory_use use,
  * client's allowance, because such state outlives its clients. */
 uint64_t memory_account_state_allowance(struct memory_account *a, uint64_t now_ms);
 
+/* The estimated memory of a node's clients and definitions, when somebody wants another one. */
+struct memory_objects {
+    uint64_t all_bytes;
+    uint64_t kind_bytes;  /* of the clients, or of the definitions, whichever is to grow */
+    bool is_small_client; /* It has created little itself, so it may use a quarter of the reserve. */
+};
+/* Returns the bytes of that kind below which a user may have another object, or MEMORY_UNLIMITED unless memory is short.
+ * Only objects lower this allowance, because consumers must be able to connect when messages fill the memory. */
+uint64_t memory_account_object_allowance(struct memory_account *a, struct memory_objects objects, uint64_t now_ms);
+/* Returns the memory of all objects at which the first can be refused at present, or 0 if there is no limit. */
+uint64_t memory_account_object_limit(struct memory_account *a, uint64_t all_bytes, uint64_t now_ms);
+
 #endif

@@ -6,7 +6,6 @@
 
 /* Each value is the purpose's share of the watermark, in sixty-fourths. */
 enum memory_share {
-    MEMORY_OBJECTS = 44,      /* connections, channels, consumers, queues, exchanges and bindings */
     MEMORY_INPUT = 12,        /* large messages that are still arriving */
     MEMORY_UPLOADS = 12,      /* what has arrived of the large messages of slow clients */
     MEMORY_TURNS = 6,         /* smaller messages that are arriving or uncommitted, in each of three lanes */

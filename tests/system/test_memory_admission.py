@@ -18,7 +18,7 @@ from queue_kit import wait_for_depth
 from resource_kit import memory_top, peak_memory, set_alarm
 
 MIB = 1 << 20
-SMALL = {"vm_memory_high_watermark.absolute": 64 * MIB}     # Objects get 44 MiB. Do not publish: the alarm may be on.
+SMALL = {"vm_memory_high_watermark.absolute": 64 * MIB}     # A user gets 51 MiB of objects. Do not publish: the alarm may be on.
 LARGE_FRAMES = {"stream.frame_max": 16 * MIB, "stomp.max_frame_size": 16 * MIB}
 BULKY = {"note": "x" * 100000}
 REFUSED = amqp.Closed, amqp.ChannelClosed
@@ -65,6 +65,7 @@ def test_leaked_definitions():
         Api(node, "shop").put("/queues/%2F/orders", {"durable": True})
         assert memory_top(node)["users"][0]["name"] == "guest"
         assert 'warren_memory_refusals_total{kind="queue"} 1\n' in node.get("/metrics")[1].decode()
+        assert "node objects_limited kind=binding owner=guest" in kit.read_log(node)
         api.delete("/queues/%2F/leak")
         kit.declare(leaker, "again", channel=4)
         device.connection.subscribe("news", 1)
@@ -78,18 +79,23 @@ def test_leaked_clients():
             stack.callback(connection.abort)
             return connection
 
+        def connect_with_channels(count, **options):
+            connection = connect(**options)
+            for channel in range(2, count):
+                connection.send(channel, "channel.open")
+            connection.open_channel(count)
+            connection.events.clear()
+            return connection
+
         add_user(node, "shop")
-        leak_bindings(connect())    # This leaves 8.8 MiB to clients.
-        before, leakers = memory_top(node)["object_bytes"], [connect() for _ in range(5)]
-        for leaker in leakers:
-            for channel in range(2, 649):
-                leaker.send(channel, "channel.open")
-            leaker.open_channel(649)
-            leaker.events.clear()
+        leak_bindings(connect())    # This leaves 19 MiB to clients.
+        before, leakers = memory_top(node)["object_bytes"], [connect_with_channels(649) for _ in range(11)]
         leak("connection: too many connections, channels and consumers of user 'guest'", lambda n: connect(name=f"{'a' * 3000}{n}"))
         Amqp091(node).close()       # Another application of the same user gets in.
         leak("consumer", lambda _: leakers[0].call(1, "basic.consume", queue="source"))
         leak("channel", lambda number: leakers[1].open_channel(650 + number))
+        for number in range(46):    # Small applications get another 10 MiB.
+            connect_with_channels(80, name=chr(0x1000 + number))
         leak("(connection|channel)", lambda n: connect(name=chr(0x100 + n) + "a" * 3000))
         for protocol in Amqp10, Stomp, Mqtt, Stream:
             kept = []

@@ -56,12 +56,13 @@ bool scrape_memory_budgets(struct scrape *s, struct exposition *e)
     struct exposition own = {e->out, "warren_"};
     struct client_budgets *budgets = node_client_budgets(s->http->params.node);
     const struct object_totals *totals = client_budgets_totals(budgets);
+    struct object_memory objects = memory_of_objects(s->http);
     uint64_t refused_groups = put_account(&own, s->http->params.node);
     expose(&own, "memory_objects_bytes", "gauge",
            "Estimated memory of connections, channels, consumers, queues, exchanges and bindings",
-           memory_of_objects(s->http));
+           objects.bytes);
     expose(&own, "memory_objects_limit_bytes", "gauge",
-           "Memory of such objects at which refusals begin, or 0 without a limit", object_budget_bytes(totals));
+           "Memory of such objects at which refusals begin, or 0 without a limit", objects.limit_bytes);
     expose(&own, "memory_publishers_waiting", "gauge", "Connections that wait for memory to send a large message",
            client_budgets_waiting(budgets));
     expose(&own, "unread_files_bytes", "gauge",

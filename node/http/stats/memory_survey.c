@@ -218,18 +218,20 @@ static json_t *purposes_json(const struct survey *survey, uint64_t resident)
     return purposes;
 }
 
-static void read_objects(struct shard *s, void *bytes)
+static void read_objects(struct shard *s, void *arg)
 {
-    const struct object_totals *totals = shard_object_budget(s)->totals;
-    *(uint64_t *)bytes = atomic_load(&totals->client_bytes) +
-                         object_definition_bytes(totals, footprint_total(broker_topology(shard_broker(s))));
+    struct object_memory *objects = arg;
+    const struct object_budget *b = shard_object_budget(s);
+    objects->bytes = atomic_load(&b->totals->client_bytes) +
+                     object_definition_bytes(b->totals, footprint_total(broker_topology(shard_broker(s))));
+    if (b->memory) objects->limit_bytes = memory_account_object_limit(b->memory, objects->bytes, *b->now_ms);
 }
 
-uint64_t memory_of_objects(struct http *h)
+struct object_memory memory_of_objects(struct http *h)
 {
-    uint64_t bytes = 0;
-    shard_call_any(node_shard(h->params.node, 0), read_objects, &bytes);
-    return bytes;
+    struct object_memory objects = {0};
+    shard_call_any(node_shard(h->params.node, 0), read_objects, &objects);
+    return objects;
 }
 
 json_t *memory_survey_here(struct http *h)
@@ -252,8 +254,9 @@ json_t *memory_survey_here(struct http *h)
     json_put(o, "purposes", purposes_json(&survey, resident));
     json_put(o, "socket_bytes",
              json_number(socket_memory_held_bytes(node, NET_INPUT) + socket_memory_held_bytes(node, NET_OUTPUT)));
-    json_put(o, "object_bytes", json_number(memory_of_objects(h)));
-    json_put(o, "object_limit", json_number(object_budget_bytes(client_budgets_totals(node_client_budgets(node)))));
+    struct object_memory objects = memory_of_objects(h);
+    json_put(o, "object_bytes", json_number(objects.bytes));
+    json_put(o, "object_limit", json_number(objects.limit_bytes));
     json_put(o, "publishers_waiting", json_number(client_budgets_waiting(node_client_budgets(node))));
     json_put(o, "connections", survey.connections);
     json_put(o, "queues", survey.queues);

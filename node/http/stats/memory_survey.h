@@ -16,7 +16,11 @@ json_t *memory_survey_here(struct http *h);
 json_t *memory_survey_of_question(struct http *h, struct slice name);
 /* The same for any node. Returns NULL if it is unknown, does not reply, or runs version 1.0. */
 json_t *memory_survey_of_node(struct http *h, struct slice name);
+struct object_memory {
+    uint64_t bytes;
+    uint64_t limit_bytes; /* at which refusals can begin; 0: there is no limit */
+};
 /* Returns the memory of the node's connections, channels, consumers, queues, exchanges and bindings, without a walk. */
-uint64_t memory_of_objects(struct http *h);
+struct object_memory memory_of_objects(struct http *h);
 
 #endif

@@ -10,21 +10,13 @@
 #include "router/creator.h"
 
 enum {
-    RESERVE_DIVISOR = 16,      /* Each reserve is this part of the budget, and a user who holds as much is heavy. */
-    GUARANTEE_DIVISOR = 5,     /* Clients and definitions each get this part, however much the others take. */
     SUSPECT_BYTES = 256 << 10, /* A connection or an application that holds less is not taken for a leak. */
     MEASURE_BYTES_MIN = 32 << 10,
-    GROWTH_STEP_BYTES = 1 << 20,
-    HEADROOM_DIVISOR = 8,              /* Memory is short within this part of the watermark, ... */
-    HEADROOM_BYTES_MIN = 48 << 20,     /* ... or this much. That is more than an alarm needs in order to end. */
     TRANSACTION_STEP_BYTES = 64 << 10, /* A connection is judged whenever its transactions have grown by this much. */
     MESSAGE_DIVISOR = 3,               /* A message of this part of the memory fits under any watermark. */
-    CAUSE_SIZE = 128,
+    LOG_AGAIN_MS = 10000,
     SHOWN_NAME_MAX = 48,
 };
-
-/* Each value is the number of reserves that the client may use. */
-enum rank { RANK_SUSPECT, RANK_HEAVY_USER, RANK_ORDINARY, RANK_ADMINISTRATOR };
 
 /* What a user or an application holds on one shard. */
 struct object_holder {
@@ -59,18 +51,6 @@ const char *object_kind_name(enum object_kind kind)
     return kinds[kind].name;
 }
 
-static uint64_t share_bytes(const struct object_totals *totals)
-{
-    uint64_t watermark = atomic_load(&totals->watermark);
-    return watermark ? memory_budget_bytes(watermark, MEMORY_OBJECTS, 1) : 0;
-}
-
-uint64_t object_budget_bytes(const struct object_totals *totals)
-{
-    uint64_t share = share_bytes(totals);
-    return share + u64_min(share, atomic_load(&totals->growth_bytes));
-}
-
 bool object_memory_is_short(const struct object_totals *totals)
 {
     return object_memory_would_be_short(totals, 0);
@@ -79,9 +59,7 @@ bool object_memory_is_short(const struct object_totals *totals)
 bool object_memory_would_be_short(const struct object_totals *totals, uint64_t more_bytes)
 {
     uint64_t watermark = atomic_load(&totals->watermark);
-    uint64_t headroom = watermark / HEADROOM_DIVISOR;
-    if (headroom < HEADROOM_BYTES_MIN) headroom = HEADROOM_BYTES_MIN;
-    return watermark && totals->resident_bytes() + more_bytes + headroom >= watermark;
+    return watermark && totals->resident_bytes() + more_bytes + memory_reserve_bytes(watermark) >= watermark;
 }
 
 uint64_t object_definition_bytes(const struct object_totals *totals, struct footprint footprint)
@@ -96,53 +74,35 @@ static bool is_definition(enum object_kind kind)
     return kind >= OBJECT_QUEUE;
 }
 
-static enum rank rank_of(const struct principal *p, const struct demand *d, uint64_t budget)
-{
-    if (d->user_bytes >= budget / RESERVE_DIVISOR)
-        return d->own_bytes >= SUSPECT_BYTES ? RANK_SUSPECT : RANK_HEAVY_USER;
-    return access_tags(p) & AUTH_TAG_ADMINISTRATOR ? RANK_ADMINISTRATOR : RANK_ORDINARY;
-}
-
-/* The growth outlasts a burst of messages, so that the reserves remain for the consumers that come to drain it. */
-static uint64_t adapt_budget(struct object_totals *totals, uint64_t used)
-{
-    uint64_t share = share_bytes(totals);
-    if (used < share) atomic_store(&totals->growth_bytes, 0);
-    else if (used >= object_budget_bytes(totals) && !object_memory_is_short(totals))
-        atomic_store(&totals->growth_bytes, used - share + GROWTH_STEP_BYTES);
-    return object_budget_bytes(totals);
-}
-
 static bool fits(const struct principal *p, const struct demand *d)
 {
-    struct object_totals *totals = p->account->budget->totals;
-    uint64_t clients = atomic_load(&totals->client_bytes);
-    uint64_t definitions = object_definition_bytes(totals, footprint_total(access_topology(p)));
-    uint64_t budget = adapt_budget(totals, clients + definitions);
-    if (!budget || clients + definitions < budget) return true;
-    if (!compatibility_has(access_topology(p), BEHAVIOUR_MEMORY_REFUSALS)) return true;
-    uint64_t same = is_definition(d->kind) ? definitions : clients, others = clients + definitions - same;
-    uint64_t others_max = budget - budget / GUARANTEE_DIVISOR;
-    return same + (others < others_max ? others : others_max) <
-           budget + budget / RESERVE_DIVISOR * rank_of(p, d, budget);
+    const struct object_budget *b = p->account->budget;
+    if (!b->memory || !compatibility_has(access_topology(p), BEHAVIOUR_MEMORY_REFUSALS)) return true;
+    uint64_t clients = atomic_load(&b->totals->client_bytes);
+    uint64_t definitions = object_definition_bytes(b->totals, footprint_total(access_topology(p)));
+    struct memory_objects objects = {.all_bytes = clients + definitions,
+                                     .kind_bytes = is_definition(d->kind) ? definitions : clients,
+                                     .is_small_client = d->own_bytes < SUSPECT_BYTES};
+    if (d->user_bytes < memory_account_object_allowance(b->memory, objects, *b->now_ms)) return true;
+    return objects.is_small_client && d->user_bytes < b->memory->owner_min_bytes && access_tags(p) & AUTH_TAG_ADMINISTRATOR;
 }
 
 static enum rule_result refuse(const struct principal *p, const struct demand *d, struct refusal *refusal)
 {
-    struct object_totals *totals = p->account->budget->totals;
-    uint64_t budget = object_budget_bytes(totals);
-    char cause[CAUSE_SIZE] = "";
-    if (d->user.size && rank_of(p, d, budget) <= RANK_HEAVY_USER)
-        snprintf(cause, sizeof cause, " of user '%.*s'",
-                 (int)(d->user.size < SHOWN_NAME_MAX ? d->user.size : SHOWN_NAME_MAX), (const char *)d->user.data);
-    atomic_fetch_add(&totals->refusals[d->kind], 1);
+    struct object_budget *b = p->account->budget;
+    atomic_fetch_add(&b->totals->refusals[d->kind], 1);
+    if (*b->now_ms >= b->log_at_ms) {
+        b->log_at_ms = *b->now_ms + LOG_AGAIN_MS;
+        b->log_refusal(b->log_arg, p, d->kind, d->user, d->user_bytes);
+    }
     return rule_refuse(refusal, kinds[d->kind].code,
-                       "no memory for another %s: too many %s%s (the node's budget is %llu MiB); %s unused ones, or "
-                       "raise vm_memory_high_watermark",
+                       "no memory for another %s: too many %s of user '%.*s' (%llu KiB); %s unused ones, or raise "
+                       "vm_memory_high_watermark",
                        kinds[d->kind].name,
                        is_definition(d->kind) ? "queues, exchanges and bindings"
                                               : "connections, channels and consumers",
-                       cause, (unsigned long long)(budget >> 20), is_definition(d->kind) ? "delete" : "close");
+                       (int)u64_min(d->user.size, SHOWN_NAME_MAX), d->user.size ? (const char *)d->user.data : "",
+                       (unsigned long long)(d->user_bytes >> 10), is_definition(d->kind) ? "delete" : "close");
 }
 
 static bool is_exempt(const struct principal *p)

@@ -1,10 +1,7 @@
 /* Refuses new connections, channels, consumers, queues, exchanges and bindings before they raise the memory alarm.
  *
- * Their memory is estimated, so a burst of messages refuses nothing. When the budget is used up, only the likely cause of
- * a leak is refused. Three reserves follow: for its user's other clients, for other users, and for administrators.
- * What exists is never taken away.
- *
- * The estimates are cautious, so the budget grows with the demand until the resident memory nears the watermark.
+ * Their owner is a user, who holds an estimate of their memory: one sum for its clients, and one for its definitions. The
+ * memory account (base/memory_account.h) decides how much a user may hold. What exists is never taken away.
  *
  * Thread: the shard's. Only struct object_totals is shared. */
 #ifndef WARREN_NODE_RULES_OBJECT_BUDGET_H
@@ -13,6 +10,7 @@
 #include <stdatomic.h>
 
 #include "base/map.h"
+#include "base/memory_account.h"
 #include "node/protocols/rules/access.h"
 #include "router/footprint.h"
 
@@ -47,7 +45,6 @@ struct object_totals {
     atomic_ullong watermark;    /* 0: nothing is refused. */
     atomic_uint queue_bytes;    /* This node's average part of the replicas of one queue. */
     atomic_ullong client_bytes, transaction_bytes;
-    atomic_ullong growth_bytes; /* of the budget beyond its share */
     atomic_ullong refusals[OBJECT_KINDS];
 };
 
@@ -55,6 +52,11 @@ struct object_totals {
 struct object_budget {
     struct object_totals *totals;
     uint64_t (*measure)(const struct session *session); /* Returns the bytes of its channels, consumers and links. */
+    struct memory_account *memory;                      /* NULL: nothing is refused, and the next three are not used. */
+    const uint64_t *now_ms;
+    void (*log_refusal)(void *arg, const struct principal *p, enum object_kind kind, struct slice owner, uint64_t bytes);
+    void *log_arg;
+    uint64_t log_at_ms;
     struct map_str holders;
 };
 
@@ -97,8 +99,6 @@ void object_account_measure(struct object_account *a);
 /* Gives back everything but its transactions. */
 void object_account_close(struct object_account *a);
 
-/* Returns the budget without its reserves, or 0 if there is no limit. */
-uint64_t object_budget_bytes(const struct object_totals *totals);
 /* Returns the memory that queues, exchanges and bindings with this footprint take on the node. */
 uint64_t object_definition_bytes(const struct object_totals *totals, struct footprint footprint);
 /* Returns the kind's name in the singular. */

@@ -205,9 +205,22 @@ static struct shard_clients *clients_of(struct shard *s)
     return &node_client_budgets(s->node)->shards[s->id];
 }
 
+static void log_refusal(void *broker, const struct principal *p, enum object_kind kind, struct slice owner, uint64_t bytes)
+{
+    broker_note(broker, 1,
+                "node objects_limited kind=%s owner=%.*s bytes=%llu peer=\"%s\" action=\"memory is short, so this user's "
+                "new objects are refused; close or delete the unused ones, which warrenctl memory_top shows\"",
+                object_kind_name(kind), SLICE_ARG(owner), (unsigned long long)bytes, p->peer);
+}
+
 struct object_budget *shard_object_budget(struct shard *s)
 {
-    return &clients_of(s)->objects;
+    struct object_budget *objects = &clients_of(s)->objects;
+    objects->memory = memory_account_of(shard_broker(s));
+    objects->now_ms = &shard_broker(s)->now_ms;
+    objects->log_refusal = log_refusal;
+    objects->log_arg = shard_broker(s);
+    return objects;
 }
 
 uint64_t shard_unsaved_bytes(struct shard *s, uint32_t group)

@@ -98,6 +98,30 @@ static void shards_share_their_sums_and_leave_room_for_checkpoints(void **state)
     assert_int_equal(measurements, 1);
 }
 
+static uint64_t object_allowance(uint64_t resident_mib, struct memory_objects objects)
+{
+    struct memory_account a = account_with(resident_mib);
+    return memory_account_object_allowance(&a, objects, 0);
+}
+
+static void objects_are_refused_only_if_they_fill_the_memory(void **state)
+{
+    (void)state;
+    struct memory_objects leak = {.all_bytes = USABLE_MIB * MIB, .kind_bytes = USABLE_MIB * MIB};
+    assert_int_equal(object_allowance(USABLE_MIB - 1, leak), MEMORY_UNLIMITED);
+    assert_int_equal(object_allowance(USABLE_MIB, leak), 400 * MIB);
+    leak.is_small_client = true;
+    assert_int_equal(object_allowance(USABLE_MIB, leak), MEMORY_UNLIMITED);
+    assert_int_equal(object_allowance(USABLE_MIB + (ASSURED_MIB / 2), leak), 500 * MIB);
+
+    struct memory_objects beside_messages = {.all_bytes = 600 * MIB, .kind_bytes = 600 * MIB};
+    assert_true(object_allowance(WATERMARK_MIB, beside_messages) > beside_messages.all_bytes);
+    struct memory_objects of_many_users = {.all_bytes = WATERMARK_MIB * MIB, .kind_bytes = WATERMARK_MIB * MIB};
+    assert_int_equal(object_allowance(WATERMARK_MIB, of_many_users), 0);
+    struct memory_objects of_the_other_kind = {.all_bytes = WATERMARK_MIB * MIB, .kind_bytes = 10 * MIB};
+    assert_int_equal(object_allowance(WATERMARK_MIB, of_the_other_kind), 160 * MIB);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -106,6 +130,7 @@ int main(void)
         cmocka_unit_test(many_owners_stop_before_the_reserve),
         cmocka_unit_test(a_use_keeps_its_assured_part_of_a_full_node),
         cmocka_unit_test(shards_share_their_sums_and_leave_room_for_checkpoints),
+        cmocka_unit_test(objects_are_refused_only_if_they_fill_the_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
