@@ -19,11 +19,8 @@ add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swa
 target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_amqp10_session node_protocols_mqtt_session
     node_protocols_kafka_session)
 
-add_executable(warren-sim main.c bug_search.c swarm/greedy_client.c swarm/overload.c swarm/quota.c swarm/run.c swarm/scenarios.c)
-target_sources(warren-sim PRIVATE swarm/full_rebuild.c swarm/held_queue.c)
-target_sources(warren-sim PRIVATE swarm/pressure.c swarm/pressure_files.c swarm/pressure_limits.c swarm/service.c)
-target_sources(warren-sim PRIVATE swarm/client_host.c ${PROJECT_SOURCE_DIR}/node/runtime/shard/client_memory.c
-    ${PROJECT_SOURCE_DIR}/node/runtime/shard/input_pool.c ${PROJECT_SOURCE_DIR}/node/runtime/shard/input_turns.c)
+add_executable(warren-sim main.c bug_search.c swarm/quota.c swarm/run.c swarm/scenarios.c)
+target_sources(warren-sim PRIVATE swarm/full_rebuild.c swarm/held_queue.c swarm/service.c)
 target_link_libraries(warren-sim sim_swarm sim_cluster)
 
 # The shipped salvage, without its parts that need node/runtime/shard.

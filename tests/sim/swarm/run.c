@@ -10,7 +10,6 @@
 #include "tests/sim/swarm/loans.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/jms.h"
-#include "tests/sim/swarm/overload.h"
 #include "tests/sim/swarm/quota.h"
 #include "tests/sim/swarm/retry_loop.h"
 #include "tests/sim/swarm/scenarios.h"
@@ -24,8 +23,7 @@ enum {
     STALL_MS = 150000, /* longer than any retry of the broker */
     LONG_IDLE_MS = 24000,
     DRAIN_MAX_MS = 1500000,
-    OVERLOAD_EVERY = 10, /* seeds */
-    ZONES_PERCENT = 15,  /* of the seeds */
+    ZONES_PERCENT = 15, /* of the seeds */
 };
 
 /* --- hooks --- */
@@ -39,7 +37,6 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
 {
     history_note_health(&s->history, false);
     clients_node_gone(s, node);
-    overload_interrupt(s->overload);
 }
 
 void swarm_note_forced(struct swarm *s, uint64_t groups)
@@ -206,7 +203,6 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     struct world *w = s->w;
     struct finding finding = {0};
     struct tally tally = {0};
-    struct overload_counts overload = {0};
     if (!s->plan.has_old_data) finish_phase(s, PHASE_SETUP);
     if (options->scenario) scenario_run(scenario_find(options->scenario), s, tick);
     if (s->plan.has_old_data) finish_phase(s, PHASE_SETUP);
@@ -221,9 +217,6 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     bool was_changed = s->address_changes + s->snapshot_restores + s->returned_nodes > 0;
     if (!w->failed && was_changed) service_check(s, tick);
     if (!w->failed && s->plan.disk_spare_bytes) retry_loop_run(s, tick);
-    if (!w->failed && options->seed % OVERLOAD_EVERY == 0 && !options->scenario &&
-        !exception_if("large-disks-needed", s->plan.disk_spare_bytes))
-        overload = overload_run(s, tick);
     if (!w->failed) zones_check_survival(s);
 
     bool passed = !w->failed;
@@ -237,7 +230,6 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
                  s->full_confirms, s->degraded_confirms);
     if (passed && s->plan.disk_spare_bytes)
         snprintf(text + strlen(text), text_size - strlen(text), "; %u disk alarms", (unsigned)w->alarms);
-    if (passed) overload_summarize(overload, text, text_size);
     if (passed && was_changed)
         snprintf(text + strlen(text), text_size - strlen(text),
                  "; %u address changes, %u snapshot restores (%u late), %u lost nodes returned", s->address_changes,

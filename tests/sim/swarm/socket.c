@@ -47,7 +47,6 @@ static void write_input(struct client_socket *socket, uint64_t now_ms)
     if (session_has_backlog(socket->session) || !input->size || now_ms < socket->writes_from_ms) return;
     size_t size =
         random_percent(socket->s->random, 10) ? 1 + random_below(socket->s->random, input->size) : input->size;
-    if (socket->offered_max && size > socket->offered_max) size = socket->offered_max;
     buf_consume(input, session_input(socket->session, input->data, size, now_ms));
 }
 

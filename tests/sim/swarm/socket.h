@@ -15,7 +15,6 @@ struct client_socket {
     struct buf input;        /* that the session has not taken yet */
     struct buf output;       /* that the client has not parsed yet; a large frame comes in pieces */
     uint64_t writes_from_ms, reads_from_ms;
-    size_t offered_max; /* of the input at a time; 0: no limit */
     bool blocked;
 };
 

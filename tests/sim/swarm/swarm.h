@@ -44,7 +44,6 @@ struct swarm {
     struct addresses *addresses; /* NULL unless the plan changes them. */
     unsigned address_changes, snapshot_restores, late_snapshots, returned_nodes;
     struct wide *wide;        /* NULL unless the plan has a wide fan-out. */
-    struct overload *overload; /* during that phase */
     struct map_u64 catch_ups; /* catch_up.c */
     struct loan_counts *loans; /* only in warren-sim */
     struct faults *faults;

@@ -242,13 +242,6 @@ void wire_put_expiring(struct buf *out, uint16_t channel, struct slice body, con
     amqp_body_put(out, channel, body, 4096);
 }
 
-void wire_put_persistent(struct buf *out, uint16_t channel, struct slice body)
-{
-    struct amqp_properties properties = {.flags = AMQP_HAS_DELIVERY_MODE, .delivery_mode = AMQP_DELIVERY_PERSISTENT};
-    put_content_header(out, channel, &properties, body.size);
-    amqp_body_put(out, channel, body, 4096);
-}
-
 static void put_empty_message(struct buf *out, uint16_t channel, const char *header, int64_t value)
 {
     struct buf headers = {0};
@@ -257,11 +250,6 @@ static void put_empty_message(struct buf *out, uint16_t channel, const char *hea
     amqp_table_put_integer(&headers, header, value);
     put_content_header(out, channel, &(struct amqp_properties){.headers = buf_slice(&headers)}, 0);
     buf_close(&headers);
-}
-
-void wire_put_half(struct buf *out, uint16_t channel, int64_t id)
-{
-    put_empty_message(out, channel, "x-half-message", id);
 }
 
 void wire_put_decision(struct buf *out, uint16_t channel, const struct message *m)

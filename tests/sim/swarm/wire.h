@@ -13,8 +13,6 @@ void wire_put_bind(struct buf *out, uint16_t channel, enum exchange_kind exchang
 void wire_put_message(struct buf *out, uint16_t channel, const struct message *message, uint32_t frame_max);
 void wire_put_content(struct buf *out, uint16_t channel, struct slice body);
 void wire_put_expiring(struct buf *out, uint16_t channel, struct slice body, const char *expiration);
-void wire_put_persistent(struct buf *out, uint16_t channel, struct slice body); /* MQTT delivers it at QoS 1. */
-void wire_put_half(struct buf *out, uint16_t channel, int64_t id);              /* an empty one outside the history */
 void wire_put_decision(struct buf *out, uint16_t channel, const struct message *half_message);
 
 /* Appends the JSON value of the queue's policy. Returns false, and appends nothing, if the policy sets nothing. */
