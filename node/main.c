@@ -36,6 +36,7 @@
 #include "node/runtime/start/service.h"
 #include "node/runtime/start/settings.h"
 #include "node/runtime/start/small_files.h"
+#include "replication/cluster/set_aside.h"
 #include "replication/group/group.h"
 #include "replication/sys/fs.h"
 #include "router/members.h"
@@ -416,8 +417,8 @@ static int examine(struct options *o, struct data_lock *lock)
     bool applies = !o->examine && !strcmp(o->salvage, "apply");
     if (applies) small_files_correct(&settings);
     if (o->examine) examine_data(&settings);
-    else if (is_replaced) code = salvage_replaced_data(&settings, damaged_next_number(folder), &err);
-    else code = salvage_data(&settings, applies ? damaged_next_number(c->data_dir) : 0, &err);
+    else if (is_replaced) code = salvage_replaced_data(&settings, set_aside_next_number(fs_posix(), folder), &err);
+    else code = salvage_data(&settings, applies ? set_aside_next_number(fs_posix(), c->data_dir) : 0, &err);
     if (code) tell(err.text);
     settings_free(&settings);
     return code ? EXIT_SOFTWARE : 0;

@@ -8,7 +8,7 @@
  *     7 dropped 12 4711
  *     18 founder 0 0 26     of a spare group: the nodes that found it, as bits
  *     3 founder 4294967296 0 14 77     of a recreated group: also the ID of its recreation
- *     5 retired 4294967296 0           dropped, but its data has yet to be kept aside (retired.h)
+ *     5 retired 4294967296 0           dropped, but its data has yet to be kept aside (set_aside.h)
  *
  * A founder was there when its group began, and begins it by itself when it finds nothing; what joined waits for a
  * leader. Thread: any; blocks. */

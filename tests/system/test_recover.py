@@ -316,7 +316,7 @@ def test_stopped_node():
         assert "only a single node" in on(c, "recover", "salvage", "--force", code=70)
         assert contents_of(data) == before, "the examination has changed files"
         on(c, "recover", "reset", "--url", url_of(a), "--force")
-        assert len(contents_of(c.dir / "data.aside-1")) == len(before)
+        assert len(contents_of(c.dir / "data.aside-1")) == len(before) + 1, "the old files, and the reason"
         kit.start(cluster, c)
         check_holds(c, "orders", bodies)
 

@@ -6,7 +6,7 @@
  * Each state is in the file `replicas` before the next step begins, so a restart continues where the node stopped. */
 #include "base/check.h"
 #include "node/runtime/engine/engine_internal.h"
-#include "replication/cluster/retired.h"
+#include "replication/cluster/set_aside.h"
 #include "replication/group/generation.h"
 
 enum { RETRY_MS = 5000 }; /* after the disk has refused a step */
@@ -53,23 +53,23 @@ bool retire_meets_generation(struct engine *e, uint32_t group, uint32_t generati
 static int keep_aside(struct engine *e, uint32_t group, struct err *err)
 {
     char path[LAYOUT_PATH_MAX];
-    struct retired_params params = {.fs = e->params.fs,
-                                    .data_dir = e->params.data_dir,
-                                    .log = e->log,
-                                    .group = group,
-                                    .group_count = e->params.placement->group_count,
-                                    .term = e->replicas[group].floor.term};
+    struct set_aside_params params = {.fs = e->params.fs,
+                                      .data_dir = e->params.data_dir,
+                                      .reason = SET_ASIDE_OVERRULED,
+                                      .number = e->replicas[group].floor.term,
+                                      .log = e->log,
+                                      .group = group,
+                                      .group_count = e->params.placement->group_count};
     CHECK(!e->groups[group].group);
     /* A witness has no messages. Its files are removed before the next replica is opened. */
-    int code = e->params.witness ? 0 : retired_keep(&params, err);
+    int code = e->params.witness ? 0 : set_aside(&params, path, err);
     if (code) return code;
     replica_forget_entries(e, group);
     e->retirements[group].is_aside = true;
     if (e->params.witness) return 0;
-    retired_path(path, &params);
     engine_note(e, LOG_WARN,
                 "replica retired group=%u path=\"%s\" action=\"the Raft group was recreated or forced, and continues "
-                "without this data; delete the directory when you no longer need it\"",
+                "without this data, which may have the last copy of some messages; run warrenctl recover\"",
                 group, path);
     return 0;
 }

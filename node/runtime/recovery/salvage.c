@@ -9,6 +9,7 @@
 #include "node/runtime/recovery/salvage_internal.h"
 #include "node/sites/standby/offline.h"
 #include "replication/cluster/inline_executor.h"
+#include "replication/cluster/set_aside.h"
 #include "replication/group/raft_core.h"
 
 /* --- finding the damage --- */
@@ -87,12 +88,14 @@ static int run(struct node_settings *settings, unsigned aside_number, bool is_re
                         .group_count = settings->placement.group_count,
                         .err = err};
     s.fs = aside_number ? fs_posix() : &read_only;
-    if (aside_number) snprintf(s.aside, sizeof s.aside, "%s/damaged-%u", settings->data_dir, aside_number);
+    if (aside_number) snprintf(s.aside, sizeof s.aside, "%s/" SET_ASIDE_NODE_PREFIX "%u", settings->data_dir, aside_number);
     CHECK(getrandom(&s.recovery_id, sizeof s.recovery_id, 0) == sizeof s.recovery_id);
     s.recovery_id |= 1;
     salvage_init(&s);
     int code = examine(&s, is_replaced);
     if (!code) code = repair(&s);
+    if (aside_number && fs_exists(s.fs, s.aside))
+        set_aside_write_reason(s.fs, s.aside, SET_ASIDE_SALVAGED, &(struct err){0});
     for (uint32_t id = 0; !code && id < s.group_count; id++) report_group(&s, id);
     if (!code) {
         json_dumpf(s.report, stdout, JSON_COMPACT);

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "replication/cluster/set_aside.h"
 #include "replication/sys/fs.h"
 
 enum { ASIDE_MAX = 1000, PATH_SIZE = 1024, NAME_SIZE = 260 };
@@ -54,8 +55,10 @@ int data_check_owner(const char *folder, struct err *err)
     return code;
 }
 
-static void tell(const char *folder, const char *to)
+/* A reset must work on a full disk too, so the catalogue may have to do without the reason. */
+static void record_move(const char *folder, const char *to)
 {
+    set_aside_write_reason(fs_posix(), to, SET_ASIDE_RESET, &(struct err){0});
     fprintf(stderr, "warrend: the data that was in %s is now in %s\n", folder, to);
 }
 
@@ -112,7 +115,7 @@ static int move_all_or_nothing(const char *folder, const char *aside, struct err
     code = sync_folder(pending, err);
     if (!code) code = sync_folder(folder, err);
     if (!code && rename(pending, aside)) code = (int)err_set_errno(err, errno, "move %s to %s", pending, aside);
-    if (!code) tell(folder, aside);
+    if (!code) record_move(folder, aside);
     return code ? code : sync_folder(folder, err);
 }
 
@@ -153,7 +156,7 @@ int data_move_aside(const char *folder, struct err *err)
         snprintf(to, sizeof to, "%.*s.aside-%u", length, folder, n);
         if (access(to, F_OK) == 0) continue;
         if (rename(folder, to) == 0) {
-            tell(folder, to);
+            record_move(folder, to);
             return sync_parent(to, err);
         }
         if (errno == ENOENT) return 0;

@@ -19,6 +19,7 @@
 #include "node/runtime/start/live_leaders.h"
 #include "node/runtime/start/resume.h"
 #include "node/runtime/start/small_files.h"
+#include "replication/cluster/set_aside.h"
 #include "replication/group/forced_term.h"
 #include "replication/sys/fs.h"
 
@@ -229,13 +230,13 @@ static int check_can_rejoin(const struct node_settings *s, const struct err *pro
     if (keeps_failing)
         err_set(err, ERR_REFUSED,
                 "this node has rejoined its cluster %d times within a day, and its data is damaged again. Replace the "
-                "disk, or delete the damaged-N directories in %s to try once more",
+                "disk, or move the damaged-N directories out of %s to try once more",
                 REJOINS_MAX, s->data_dir);
     else if (!fs_posix()->free_bytes(fs_posix(), s->data_dir, &free_bytes, NULL) && free_bytes < needed)
         err_set(
             err, ERR_NO_SPACE,
             "this node needs %llu MiB of free disk space to rejoin beside its old data, and has %llu MiB. Free some "
-            "space, or, if the other nodes have all queues, run warrend --reset-only and delete the old data",
+            "space, or run warrend --reset-only and move the old data to another disk",
             (unsigned long long)needed / MIB + 1, (unsigned long long)(free_bytes / MIB));
     else return 0;
     logger_printf(s->logger, LOG_ERROR, -1, "node data_unusable error=\"%s\" action=\"%s\"", problem->text, err->text);
@@ -271,7 +272,7 @@ static enum join_outcome replace_data(const struct join_params *p, const struct 
         const struct admission_reply *grant = applicant_grant(a);
         memcpy(joining.address, grant->roster.of[grant->sender].address, sizeof joining.address);
         take_ownership(s, &joining);
-        joining.aside = damaged_next_number(s->data_dir);
+        joining.aside = set_aside_next_number(fs_posix(), s->data_dir);
         code = joining_write(s->data_dir, &joining, err);
     } else if (!code && decision != APPLICANT_NEW_DATA_ID) {
         *err = *problem;
@@ -284,12 +285,17 @@ static enum join_outcome replace_data(const struct join_params *p, const struct 
 
 static int move_old_data(const struct node_settings *s, struct joining *joining, struct err *err)
 {
-    int code = damaged_move_aside(s->data_dir, joining->aside, err);
+    char folder[LAYOUT_PATH_MAX];
+    struct set_aside_params params = {
+        .fs = fs_posix(), .data_dir = s->data_dir, .reason = SET_ASIDE_DAMAGED, .number = joining->aside};
+    if (copied_data_check(s, NULL)) params.reason = SET_ASIDE_OUTDATED;
+    if (data_dir_has(s->data_dir, "removed")) params.reason = SET_ASIDE_REMOVED;
+    int code = set_aside(&params, folder, err);
     if (code) return code;
     logger_printf(s->logger, LOG_WARN, -1,
-                  "node data_moved_aside directory=\"%s/damaged-%u\" action=\"the cluster has replaced this member; "
-                  "delete the directory when warrenctl await_settled has succeeded\"",
-                  s->data_dir, joining->aside);
+                  "node data_moved_aside directory=\"%s\" action=\"the cluster has replaced this member, whose data may "
+                  "have the last copy of some messages; run warrenctl recover\"",
+                  folder);
     joining->aside = 0;
     return joining_write(s->data_dir, joining, err);
 }

@@ -1,7 +1,6 @@
 #include "node/runtime/start/join_files.h"
 
 #include <errno.h>
-#include <fnmatch.h>
 #include <fts.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,11 +12,11 @@
 #include "base/hex.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "replication/cluster/set_aside.h"
 #include "replication/sys/checked_file.h"
 
-enum { PATH_SIZE = 1024, DAMAGED_NUMBER_MAX = 999999999 };
+enum { PATH_SIZE = 1024 };
 
-static const char damaged_prefix[] = "damaged-";
 static const char owner_key[] = "owner = ";
 
 void joining_init(struct joining *joining)
@@ -86,72 +85,13 @@ int data_dir_delete(const char *data_dir, const char *name, struct err *err)
 
 /* --- damaged-N --- */
 
-/* Returns N, or 0 for any other name. */
-static unsigned damaged_number(const char *name)
-{
-    if (strncmp(name, damaged_prefix, sizeof damaged_prefix - 1) != 0) return 0;
-    const char *digits = name + sizeof damaged_prefix - 1;
-    unsigned long number = digits[strspn(digits, "0123456789")] ? 0 : strtoul(digits, NULL, 10);
-    return number < DAMAGED_NUMBER_MAX ? (unsigned)number : 0;
-}
-
-static void note_number(void *arg, const char *name)
-{
-    unsigned *highest = arg;
-    if (damaged_number(name) > *highest) *highest = damaged_number(name);
-}
-
-unsigned damaged_next_number(const char *data_dir)
-{
-    unsigned highest = 0;
-    fs_posix()->list(fs_posix(), data_dir, note_number, &highest, NULL);
-    return highest + 1;
-}
-
-/* Only these are moved, because the directory may hold the operator's files. */
-static bool is_node_data(const char *name)
-{
-    static const char *const patterns[] = {"identity", "epoch*",  "members",   "floors",  "removed",  "shards",
-                                           "agent",    "scrub-*", "reached-*", "shard-*", "groups",   "stomp",
-                                           "ldap",     "oauth2",  "mqtt",      "tokens",  "outdated"};
-    for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
-        if (!fnmatch(patterns[i], name, 0)) return true;
-    return false;
-}
-
-int damaged_move_aside(const char *data_dir, unsigned number, struct err *err)
-{
-    char aside[PATH_SIZE];
-    snprintf(aside, sizeof aside, "%s/%s%u", data_dir, damaged_prefix, number);
-    return node_data_move(data_dir, aside, err);
-}
-
-int node_data_move(const char *data_dir, const char *aside, struct err *err)
-{
-    struct fs *fs = fs_posix();
-    struct buf names = {0};
-    int code = fs->list(fs, data_dir, fs_collect_name, &names, err);
-    if (!code) code = fs_make_folder(fs, aside, err);
-    for (size_t at = 0; !code && at < names.size; at += strlen((const char *)names.data + at) + 1) {
-        const char *name = (const char *)names.data + at;
-        char from[PATH_SIZE];
-        char to[2 * PATH_SIZE];
-        snprintf(from, sizeof from, "%s/%s", data_dir, name);
-        snprintf(to, sizeof to, "%s/%s", aside, name);
-        if (is_node_data(name)) code = fs->rename(fs, from, to, err);
-    }
-    buf_close(&names);
-    if (!code) code = fs->sync_dir(fs, aside, err);
-    return code ? code : fs->sync_dir(fs, data_dir, err);
-}
-
 unsigned damaged_count_recent(const char *data_dir, unsigned within_s)
 {
     unsigned count = 0;
-    for (unsigned number = damaged_next_number(data_dir) - 1; number; number--, count++) {
+    for (unsigned number = set_aside_next_number(fs_posix(), data_dir) - 1; number; number--, count++) {
         char path[PATH_SIZE];
         struct stat status;
-        snprintf(path, sizeof path, "%s/%s%u", data_dir, damaged_prefix, number);
+        snprintf(path, sizeof path, "%s/" SET_ASIDE_NODE_PREFIX "%u", data_dir, number);
         if (lstat(path, &status) || status.st_mtime + (time_t)within_s < time(NULL)) break;
     }
     return count;
@@ -170,7 +110,7 @@ uint64_t node_data_bytes(const char *data_dir)
     FTS *walk = fts_open((char *[]){(char *)data_dir, NULL}, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
     if (!walk) return 0;
     for (FTSENT *entry; (entry = fts_read(walk));) {
-        if (entry->fts_level == 1 && !is_node_data(entry->fts_name)) fts_set(walk, entry, FTS_SKIP);
+        if (entry->fts_level == 1 && !node_data_includes(entry->fts_name)) fts_set(walk, entry, FTS_SKIP);
         else if (entry->fts_info == FTS_F && is_first_name(&inodes, entry->fts_statp))
             bytes += (uint64_t)entry->fts_statp->st_blocks * S_BLKSIZE;
     }

@@ -27,16 +27,9 @@ bool data_dir_has(const char *data_dir, const char *name);
 /* Deletes the file durably, if it exists. */
 int data_dir_delete(const char *data_dir, const char *name, struct err *err);
 
-/* Returns the next number for `damaged-N`. */
-unsigned damaged_next_number(const char *data_dir);
-/* Moves the node's data to `damaged-N`, where it stays: it may hold the last good copy of a message. The call
- * can be repeated after a crash. */
-int damaged_move_aside(const char *data_dir, unsigned number, struct err *err);
-/* Like damaged_move_aside(), into the folder `aside`, which is created. The operator's files stay. */
-int node_data_move(const char *data_dir, const char *aside, struct err *err);
 /* Returns how many of the latest `damaged-N` in a row were filled within the last `within_s` seconds. */
 unsigned damaged_count_recent(const char *data_dir, unsigned within_s);
-/* Returns the disk space of the files that damaged_move_aside() would move. */
+/* Returns the disk space of the files that node_data_move() would move. */
 uint64_t node_data_bytes(const char *data_dir);
 
 #endif

@@ -13,6 +13,7 @@
 #include "node/runtime/start/force.h"
 #include "node/runtime/start/join.h"
 #include "node/runtime/start/join_files.h"
+#include "replication/cluster/set_aside.h"
 #include "replication/sys/fs.h"
 
 enum { PATH_SIZE = CONFIG_TEXT_MAX + 32, OPEN_DIRECTORIES_MAX = 8 };
@@ -73,7 +74,7 @@ static int refound_if_ordered(const struct restart *r, const struct config *c, s
     struct refounding_order order;
     int code = refounding_read_order(c->data_dir, &order, err);
     if (code) return code == ERR_NOT_FOUND ? 0 : code;
-    code = node_data_move(c->data_dir, r->scratch, err);
+    code = node_data_move(fs_posix(), c->data_dir, r->scratch, err);
     if (!code) code = remove_scratch(r, err);
     if (!code) code = refounding_write_groups(c->data_dir, REFOUNDING_GROUPS_FILE, order.groups, err);
     if (!code && *order.address) code = join_request(c->data_dir, order.address, err);
