@@ -140,7 +140,8 @@ struct tallies flow_counts_here(const struct stat_query *query)
 {
     struct gathering g = {query, {query->request, STAT_PUBLISH, STAT_MESSAGE_KINDS}};
     uint64_t watermark = node_settings(query->http->params.node)->memory_limit;
-    if (!query->view && !query->request) g.tallies.bytes_max = memory_budget_bytes(watermark, MEMORY_RATES, RATE_FACTOR);
+    if (!query->view && !query->request)
+        g.tallies.bytes_max = memory_budget_bytes(watermark, MEMORY_CACHES, 1) / CACHE_RATES / RATE_FACTOR;
     if (are_wanted(query->http)) tallies_gather(&g.tallies, gather, &g);
     buf_close(&g.text);
     return g.tallies;

@@ -15,7 +15,7 @@
 #define FLOW_QUEUE "queue"
 
 /* Returns this node's counters, which the caller closes. Without a view, they are the sampler's: they have
- * no details, and are limited so that their rates fit MEMORY_RATES. */
+ * no details, and are limited so that their rates fit their part of the caches. */
 struct tallies flow_counts_here(const struct stat_query *query);
 /* Its rows are objects with two ends and their `stats`. */
 stat_source flows_here;

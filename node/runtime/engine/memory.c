@@ -14,25 +14,27 @@ enum { UNSAVED_BYTES_MIN = 8 << 20 }; /* Smaller checkpoints would cost more tha
 enum { BLOCK_BYTES_MIN = 8 * STORE_READ_SIZE };                 /* Two readers can read ahead. */
 enum { PEER_BYTES_MIN = 32 << 20, PEER_BYTES_MAX = 256 << 20 }; /* The second is far below LINK_QUEUE_MAX. */
 
+/* Unsaved messages take no more than is free, and the other caches shrink in proportion. */
 void engine_set_unsaved_watermark(struct engine *e, uint64_t bytes, uint64_t free_bytes)
 {
+    unsigned shards = e->broker->params.shard_count;
     if (!bytes || bytes > e->memory_watermark) bytes = e->memory_watermark;
-    uint64_t unsaved = memory_budget_bytes(bytes, MEMORY_UNSAVED, e->broker->params.shard_count);
-    e->unsaved_max = u64_max(u64_min(unsaved, free_bytes / e->broker->params.shard_count), UNSAVED_BYTES_MIN);
+    uint64_t caches = memory_budget_bytes(bytes, MEMORY_CACHES, shards);
+    uint64_t unsaved = u64_min(caches / CACHE_UNSAVED, u64_max(free_bytes / shards, UNSAVED_BYTES_MIN));
+    caches = unsaved * CACHE_UNSAVED;
+    e->unsaved_max = u64_max(unsaved, UNSAVED_BYTES_MIN);
+    e->broker->cleaner_bytes = caches / CACHE_CLEANER;
+    e->disk.cached_max = caches / CACHE_FILTERS;
+    e->disk.read_cache.bytes_max = u64_max(caches / CACHE_BLOCKS, BLOCK_BYTES_MIN);
 }
 
 void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
 {
     if (bytes == e->memory_watermark) return;
-    uint64_t unsaved = memory_budget_bytes(bytes, MEMORY_UNSAVED, e->broker->params.shard_count);
     e->memory_watermark = bytes;
-    e->disk.cached_max = unsaved / 2; /* for the filters of deduplication keys */
     engine_set_unsaved_watermark(e, bytes, UINT64_MAX);
-    uint64_t blocks = memory_budget_bytes(bytes, MEMORY_BLOCKS, e->broker->params.shard_count);
-    e->disk.read_cache.bytes_max = blocks > BLOCK_BYTES_MIN ? blocks : BLOCK_BYTES_MIN;
     uint64_t peer = memory_budget_bytes(bytes, MEMORY_PEER, e->broker->params.shard_count);
     e->broker->peer_bytes_max = peer < PEER_BYTES_MIN ? PEER_BYTES_MIN : peer < PEER_BYTES_MAX ? peer : PEER_BYTES_MAX;
-    e->broker->cleaner_bytes = memory_budget_bytes(bytes, MEMORY_CLEANER, e->broker->params.shard_count);
     fanout_set_watermark(e->broker, bytes);
     read_budget_set_watermark(e->broker, bytes);
     delivery_budget_set_watermark(e->broker, bytes);

@@ -39,7 +39,7 @@ static uint64_t checkpoint_defer_bytes(const struct node_settings *settings)
 {
     enum { DEFAULT_LOG_BYTES = 32 << 20, DEFER_BYTES_MAX = 128 << 20 };
     uint64_t share = settings->log_bytes_max / 3 * 2,
-             memory = memory_budget_bytes(settings->memory_limit, MEMORY_UNSAVED, settings->shard_count);
+             memory = memory_budget_bytes(settings->memory_limit, MEMORY_CACHES, settings->shard_count) / CACHE_UNSAVED;
     if (memory < share) share = memory;
     if (settings->checkpoint_log_bytes < DEFAULT_LOG_BYTES) return 0;
     return share < DEFER_BYTES_MAX ? share : DEFER_BYTES_MAX;
