@@ -145,7 +145,9 @@ static void choose_evacuated(struct store *store)
 
 static void reserve_manifest(struct buf *b, size_t size)
 {
-    if (size) buf_reserve(b, size < MANIFEST_LARGE || size > MEM_MAPPED_FROM ? size : MEM_MAPPED_FROM);
+    bool is_padded = size >= MANIFEST_LARGE && size < MEM_MAPPED_FROM; /* A mapped block leaves no hole in the heap. */
+    if (size) buf_reserve(b, is_padded ? MEM_MAPPED_FROM : size);
+    if (is_padded) mem_in_small_pages(b->data, b->capacity); /* Huge pages would round it up to 2 MiB in each Raft group. */
 }
 
 struct checkpoint *store_checkpoint_begin(struct store *store, uint64_t index, uint64_t term,
