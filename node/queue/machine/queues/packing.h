@@ -13,7 +13,7 @@
 
 enum {
     PACKING_SLOTS_MIN = 64,  /* Fewer plain slots take no more memory than two plain blocks. */
-    PACKING_SHORT_SLOTS_MIN = 8, /* Fewer take no more than the table of a page's blocks. */
+    PACKING_SHORT_SLOTS_MIN = 8, /* Packing fewer would save next to nothing. */
     PACKING_SHORT_PER_BACKLOG = 64, /* So many short backlogs take about as much memory as a long one. */
     PACKING_SPARSE_PART = 8, /* A page is sparse if at most one of so many slots is in use. */
     PACKING_BACKLOGS_MIN = 5 /* Four priorities with their first five pages and their last one take about 1 MiB. */
