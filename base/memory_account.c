@@ -6,10 +6,8 @@
 enum {
     RESERVE_DIVISOR = 8,
     RESERVE_BYTES_MIN = 48 << 20, /* This is more than an alarm needs in order to end. */
-    ALLOWANCE_FACTOR = 4,         /* A lone owner gets four fifths of the free memory. */
     OWNER_BYTES_MIN = 75 << 10,   /* or 256 unacknowledged messages */
     CHECKPOINT_DIVISOR = 3,       /* A checkpoint needs this part of the memory of unacknowledged messages again. */
-    MEASURE_EVERY_MS = 10,
 };
 
 uint64_t memory_reserve_bytes(uint64_t watermark)
@@ -30,6 +28,7 @@ void memory_account_join(struct memory_account *a, struct memory_totals *totals)
 {
     if (a->totals) return;
     a->totals = totals;
+    atomic_fetch_add(&totals->accounts, 1);
     for (unsigned use = 0; use < MEMORY_USES; use++) atomic_fetch_add(&totals->held_bytes[use], a->held_bytes[use]);
 }
 
@@ -38,6 +37,11 @@ void memory_account_charge(struct memory_account *a, enum memory_use use, uint64
     uint64_t difference = held_bytes - a->held_bytes[use]; /* It wraps around if they hold less. */
     if (difference && a->totals) atomic_fetch_add(&a->totals->held_bytes[use], difference);
     a->held_bytes[use] = held_bytes;
+}
+
+void memory_account_add(struct memory_account *a, enum memory_use use, int64_t bytes)
+{
+    memory_account_charge(a, use, a->held_bytes[use] + (uint64_t)bytes);
 }
 
 uint64_t memory_account_total(const struct memory_account *a, enum memory_use use)
@@ -54,7 +58,8 @@ static uint64_t measure(struct memory_account *a, uint64_t now_ms)
 {
     if (now_ms >= a->measure_at_ms) {
         a->measured_bytes = a->resident_bytes();
-        a->measure_at_ms = now_ms + MEASURE_EVERY_MS;
+        a->measure_at_ms = now_ms + MEMORY_MEASURE_MS;
+        a->unmeasured_bytes = 0;
     }
     return a->measured_bytes;
 }
@@ -62,7 +67,9 @@ static uint64_t measure(struct memory_account *a, uint64_t now_ms)
 uint64_t memory_account_free_bytes(struct memory_account *a, uint64_t now_ms)
 {
     if (!a->usable_bytes) return MEMORY_UNLIMITED;
-    return minus(a->usable_bytes, measure(a, now_ms) + (memory_account_total(a, USE_UNACKED) / CHECKPOINT_DIVISOR));
+    uint64_t not_resident = memory_account_total(a, USE_RESERVED) + memory_account_total(a, USE_SOCKETS) +
+                            (memory_account_total(a, USE_UNACKED) / CHECKPOINT_DIVISOR);
+    return minus(a->usable_bytes, measure(a, now_ms) + not_resident);
 }
 
 bool memory_account_is_short(struct memory_account *a, uint64_t now_ms)
@@ -75,8 +82,8 @@ uint64_t memory_account_allowance(struct memory_account *a, enum memory_use use,
     uint64_t total = memory_account_total(a, use);
     uint64_t assured = minus(a->assured_bytes, total);
     /* No owner holds more than the total, so none can have reached an allowance above it. */
-    if (!a->usable_bytes || total < ALLOWANCE_FACTOR * assured) return MEMORY_UNLIMITED;
-    return u64_max(ALLOWANCE_FACTOR * u64_max(memory_account_free_bytes(a, now_ms), assured), a->owner_min_bytes);
+    if (!a->usable_bytes || total < MEMORY_ALLOWANCE_FACTOR * assured) return MEMORY_UNLIMITED;
+    return u64_max(MEMORY_ALLOWANCE_FACTOR * u64_max(memory_account_free_bytes(a, now_ms), assured), a->owner_min_bytes);
 }
 
 uint64_t memory_account_state_allowance(struct memory_account *a, uint64_t now_ms)
@@ -92,13 +99,13 @@ uint64_t memory_account_object_allowance(struct memory_account *a, struct memory
     uint64_t measured_room = minus(usable + a->assured_bytes, measure(a, now_ms));
     uint64_t estimated_room = minus(usable + (2 * a->assured_bytes), objects.all_bytes);
     uint64_t assured = minus(a->assured_bytes + extra, objects.kind_bytes);
-    return ALLOWANCE_FACTOR * u64_max(u64_max(measured_room, estimated_room), assured);
+    return MEMORY_ALLOWANCE_FACTOR * u64_max(u64_max(measured_room, estimated_room), assured);
 }
 
 uint64_t memory_account_object_limit(struct memory_account *a, uint64_t all_bytes, uint64_t now_ms)
 {
     if (!a->usable_bytes) return 0;
-    uint64_t lone_user_bytes = (a->usable_bytes + (2 * a->assured_bytes)) / (ALLOWANCE_FACTOR + 1) * ALLOWANCE_FACTOR;
+    uint64_t lone_user_bytes = (a->usable_bytes + (2 * a->assured_bytes)) / (MEMORY_ALLOWANCE_FACTOR + 1) * MEMORY_ALLOWANCE_FACTOR;
     uint64_t room = minus(a->usable_bytes, measure(a, now_ms));
     return u64_max(lone_user_bytes, room ? all_bytes + room : 0);
 }

@@ -3,7 +3,7 @@
  * The account measures what is free, so it also sees fragmentation and whatever nobody has charged. An owner may grow while
  * it holds less than the allowance, which falls as the memory fills. The account measures nothing while owners hold little.
  *
- * Thread: each shard has its own struct memory_account. Only struct memory_totals is shared. No function fails. */
+ * Thread: each thread has its own struct memory_account. Only struct memory_totals is shared. No function fails. */
 #ifndef WARREN_BASE_MEMORY_ACCOUNT_H
 #define WARREN_BASE_MEMORY_ACCOUNT_H
 
@@ -11,10 +11,25 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/list.h"
+
 #define MEMORY_UNLIMITED UINT64_MAX
 
+enum {
+    MEMORY_ALLOWANCE_FACTOR = 4, /* A lone owner gets four fifths of the free memory. */
+    MEMORY_MEASURE_MS = 10,      /* between two measurements of an account, at least */
+    MEMORY_TIMEOUT_MS = 10000,   /* for which a stuck owner may keep others waiting */
+};
+
 enum memory_use {
+    /* These are claimed before they are used (base/memory_claim.h). */
+    USE_INPUT,  /* messages from their first byte until flow control bounds them */
+    USE_OUTPUT, /* large reads and deliveries */
+    USE_LINKS,  /* Links and HTTP requests can wait for the first two while they hold claims, so they have their own uses. */
+    USE_HTTP,
     /* Channels and connections own these. */
+    USE_UNREAD, /* the large bodies that clients have not read */
+    USE_TRANSACTIONS,
     USE_UNACKED, /* with delayed retries */
     USE_REPLIES, /* Replies and returned messages that clients have not read. */
     /* These are replicated state, and include the copies that checkpoints make. */
@@ -24,12 +39,20 @@ enum memory_use {
     USE_LOOKAHEAD,
     USE_ANNOTATIONS,
     USE_ALL_ANNOTATIONS, /* with those of pending messages */
+    /* The resident memory does not show these. */
+    USE_SOCKETS,  /* the kernel's buffers */
+    USE_RESERVED, /* what claims have been granted, and do not use yet */
+    USE_WANTED,   /* what waiting claims ask for; it does not lower what is free */
     MEMORY_USES
 };
+enum { CLAIMED_USES = USE_HTTP + 1 };
 
 /* The sums of all shards. It starts zeroed. */
 struct memory_totals {
     atomic_ullong held_bytes[MEMORY_USES];
+    atomic_uint accounts;
+    atomic_uint waiters[CLAIMED_USES];
+    atomic_bool has_overdraft[CLAIMED_USES];
 };
 
 /* A zeroed account limits nothing. */
@@ -43,17 +66,29 @@ struct memory_account {
     struct memory_totals *totals; /* NULL: it has not joined other shards. */
     uint64_t held_bytes[MEMORY_USES];
     uint64_t measured_bytes, measure_at_ms;
+
+    /* The rest belongs to base/memory_claim.h. */
+    uint64_t simulated_room_bytes; /* If a simulation sets it, the claims of each use get this much and no free memory. */
+    struct list waiting;           /* smallest first; it is valid only while `waiter_count` is not 0 */
+    unsigned waiters[CLAIMED_USES], waiter_count;
+    uint64_t unmeasured_bytes; /* that have stopped being reserved since the measurement, and may be resident */
+    uint64_t serve_at_ms, overdraft_at_ms;
+    bool has_had_overdraft;
+    struct memory_totals own_totals; /* until it joins */
 };
 
 /* Returns the part of a watermark that owners leave to Raft, to checkpoints, and to what arrives before a limit applies. */
 uint64_t memory_reserve_bytes(uint64_t watermark);
 /* A watermark of 0 ends all limits. Any other must exceed its reserve. */
 void memory_account_set_watermark(struct memory_account *a, uint64_t watermark);
-/* Shares the sums with other shards. `totals` must outlive the account's last charge. Further calls do nothing. */
+/* Shares the sums with other shards. `totals` must outlive the account's last charge. Further calls do nothing.
+ * Call it before the account gets a watermark. */
 void memory_account_join(struct memory_account *a, struct memory_totals *totals);
 
 /* Notes what the shard's owners now hold for a use. */
 void memory_account_charge(struct memory_account *a, enum memory_use use, uint64_t held_bytes);
+/* The same for a change. */
+void memory_account_add(struct memory_account *a, enum memory_use use, int64_t bytes);
 /* Returns what the owners on all shards hold for a use. */
 uint64_t memory_account_total(const struct memory_account *a, enum memory_use use);
 

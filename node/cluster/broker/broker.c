@@ -2,6 +2,7 @@
 #include "node/cluster/broker/broker_internal.h"
 
 #include "base/check.h"
+#include "base/memory_claim.h"
 #include "base/moments.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/kafka_consumers.h"
@@ -209,6 +210,8 @@ uint64_t broker_deadline_ms(const struct broker *b)
     uint64_t silence = meta_silence_deadline_ms(b);
     if (silence < at) at = silence;
     if (readers_deadline_ms(b) < at) at = readers_deadline_ms(b);
+    uint64_t claims = memory_claims_deadline_ms(memory_account_of(b));
+    if (claims < at) at = claims;
     return hosts < at ? hosts : at;
 }
 

@@ -1,4 +1,5 @@
 /* The room's life and turn, and what happens to all ports and connections of a shard at once. */
+#include "base/memory_claim.h"
 #include "node/queue/port/commit_pace.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/disk_credit.h"
@@ -8,6 +9,7 @@
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
+#include "node/queue/port/unacked_budget.h"
 #include "router/members.h"
 #include "router/site.h"
 
@@ -98,6 +100,7 @@ void ports_flush(struct broker *b)
     owners_turn(b);
     events_turn(b);
     patience_turn(b);
+    memory_claims_serve(memory_account_of(b), b->now_ms);
     delivery_budget_flush(b);
     while (!list_empty(dirty)) {
         struct port *p = LIST_ITEM(dirty->next, struct port, dirty_link);

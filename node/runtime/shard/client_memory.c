@@ -188,6 +188,11 @@ const struct object_totals *client_budgets_totals(const struct client_budgets *b
     return &b->totals;
 }
 
+struct memory_totals *client_budgets_memory(struct client_budgets *b)
+{
+    return &b->memory;
+}
+
 struct unread_totals *client_budgets_unread(struct client_budgets *b)
 {
     return &b->unread;

@@ -43,6 +43,8 @@ struct client_budgets *node_client_budgets(struct node *n);
 void client_budgets_set_watermark(struct client_budgets *b, uint64_t watermark);
 /* Returns the node's sums. Any thread. */
 const struct object_totals *client_budgets_totals(const struct client_budgets *b);
+/* Returns the sums that the account of another thread must join. Any thread. */
+struct memory_totals *client_budgets_memory(struct client_budgets *b);
 /* Returns the sums of its temporary files (node/queue/port/unread_files.h). Any thread. */
 struct unread_totals *client_budgets_unread(struct client_budgets *b);
 /* Returns the number of connections that wait to send a large message. Any thread. */
