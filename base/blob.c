@@ -8,6 +8,7 @@ struct blob *blob_create(size_t size)
     CHECK(size <= UINT32_MAX);
     struct blob *b = mem_alloc(sizeof *b + size);
     atomic_init(&b->references, 1);
+    atomic_init(&b->id, 0);
     b->size = (uint32_t)size;
     return b;
 }

@@ -16,6 +16,8 @@
 struct blob {
     atomic_uint references;
     uint32_t size; /* bytes of `data` in use */
+    /* 0 until somebody who must recognise the blob later gives it one. Unlike its address, no later blob gets it again. */
+    _Atomic uint64_t id;
     uint8_t data[];
 };
 

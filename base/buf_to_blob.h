@@ -15,6 +15,7 @@ static inline struct part buf_to_blob(struct buf *b, size_t start)
     CHECK(b->size <= UINT32_MAX);
     struct blob *blob = mem_realloc(b->data, b->size);
     atomic_init(&blob->references, 1);
+    atomic_init(&blob->id, 0);
     blob->size = (uint32_t)(b->size - sizeof *blob);
     struct part rest = {blob, (uint32_t)(start - sizeof *blob), (uint32_t)(b->size - start)};
     *b = (struct buf){0};

@@ -21,6 +21,7 @@ void store_borrow_from(struct store *store, struct log *log, uint32_t group)
     if (store->loans.log) return;
     store->loans.log = log;
     store->loans.group = group;
+    store->loans.last_blob_id = store->params.random;
 }
 
 void store_set_loan_bounds(struct store *store, struct loan_bounds bounds)
@@ -69,13 +70,20 @@ void loans_forget_origins(struct loans *loans)
     loans->origin_count = 0;
 }
 
-/* A follower's entries can share a blob, in ascending order. Origins that do not lie before the new one belong to a freed
- * blob with the same address. */
+/* An origin outlives its blob, so the address could belong to other bytes by then. Stores on other shards may get the same
+ * blob at the same time. */
+static uint64_t identify_blob(struct loans *loans, struct blob *blob)
+{
+    uint64_t id = 0;
+    return atomic_compare_exchange_strong(&blob->id, &id, ++loans->last_blob_id) ? loans->last_blob_id : id;
+}
+
+/* A follower's entries can share a blob, in ascending order. Bytes that the log gets again replace their blob's origins. */
 static void add_origin(struct loans *loans, struct part bytes, uint64_t position)
 {
     if (loans->origin_count == ORIGINS_MAX) loans_forget_origins(loans);
-    struct origin *origin = origin_create((struct origin){bytes.blob, bytes.offset, bytes.size, position, NULL});
-    struct origin *earlier = map_u64_set(&loans->origins, (uintptr_t)bytes.blob, origin);
+    struct origin *origin = origin_create((struct origin){bytes.offset, bytes.size, position, NULL});
+    struct origin *earlier = map_u64_set(&loans->origins, identify_blob(loans, bytes.blob), origin);
     if (earlier && earlier->offset + earlier->size <= bytes.offset) {
         origin->earlier = earlier;
         earlier->later = origin;
@@ -93,7 +101,7 @@ static void note_fragment(struct loans *loans, const struct entry_piece *piece, 
     }
     const struct origin *last = loans->fragments;
     loans->fragments = origin_create(
-        (struct origin){NULL, last ? last->offset + last->size : 0, piece->bytes.size, position, loans->fragments});
+        (struct origin){last ? last->offset + last->size : 0, piece->bytes.size, position, loans->fragments});
 }
 
 static void note_joined_chunk(struct loans *loans, struct part chunk)
@@ -130,7 +138,7 @@ void store_note_entry(struct store *store, const struct entry *entry, const stru
 /* Returns the last origin that begins at or before this offset of the blob, or NULL. */
 static const struct origin *find_origin(const struct loans *loans, const struct blob *blob, uint32_t offset)
 {
-    const struct origin *origin = map_u64_get(&loans->origins, (uintptr_t)blob);
+    const struct origin *origin = map_u64_get(&loans->origins, atomic_load(&blob->id));
     while (origin && origin->offset > offset) origin = origin->earlier;
     return origin;
 }

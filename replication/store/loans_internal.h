@@ -34,10 +34,9 @@ struct loan {
 
 /* Bytes in memory that the log has too. */
 struct origin {
-    const struct blob *blob; /* is only compared, and may have been freed */
     uint32_t offset, size;
     uint64_t position;
-    struct origin *earlier, *later; /* with the same address */
+    struct origin *earlier, *later; /* in the same blob */
 };
 
 /* Tells whether the large bodies of one queue or stream have recently made up most of the log. */
@@ -58,7 +57,8 @@ struct loans {
     struct loan_figures figures;
     atomic_bool cannot_link;
     struct density streams, queues;
-    struct map_u64 origins; /* the address of a blob -> struct origin */
+    struct map_u64 origins; /* the ID of a blob -> struct origin */
+    uint64_t last_blob_id;  /* Each store counts from a random number. */
     size_t origin_count;
     struct origin *fragments; /* of the chunk that is being joined, the last one first */
     struct map_u64 by_id;     /* struct loan */

@@ -67,8 +67,8 @@ static void a_buffer_becomes_a_blob(void **state)
 {
     (void)state;
     struct buf b = {0};
-    buf_put_slice(&b, slice_str("potatoes and carrots"));
-    struct part rest = buf_to_blob(&b, 13);
+    buf_put_slice(&b, slice_str("potatoes, leeks and carrots"));
+    struct part rest = buf_to_blob(&b, 20);
     assert_null(b.data);
     assert_true(slice_is(part_slice(rest), "carrots"));
     assert_int_equal(rest.offset + rest.size, rest.blob->size);

@@ -253,6 +253,30 @@ static void a_batch_waits_until_the_log_has_synced_it(void **state)
     stop(&n);
 }
 
+/* The allocator usually gives the new blob the address of the one that was just freed. */
+static void a_body_that_the_log_lacks_is_not_taken_for_an_earlier_one(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    store_set_loan_bounds(n.store, (struct loan_bounds){.body_bytes_min = BODY, .borrows_all = true});
+    struct entry *logged = entry_for(1);
+    log_append_entry(n.log, GROUP, logged);
+    settle(&n);
+    entry_unref(logged);
+    struct entry *applied = entry_for(1); /* The log may still hold its own. */
+    store_note_entry(n.store, applied, applied);
+    entry_unref(applied);
+    struct entry *other = entry_for(2);
+    struct run_line line = {.first = run_next(n.run), .size = RUN_ENTRY_HEAD + BODY, .messages = 1, .entries = 1};
+    runs_next_entry(n.store);
+    run_append_message(n.run, &line, body_of(other));
+    entry_unref(other);
+    settle(&n);
+    assert_int_equal(store_loan_figures(n.store).stream_bodies, 0);
+    stop(&n);
+}
+
 static void streams_that_share_the_log_are_copied(void **state)
 {
     (void)state;
@@ -623,6 +647,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_dense_stream_is_written_once_and_outlives_the_log),
         cmocka_unit_test(a_batch_waits_until_the_log_has_synced_it),
+        cmocka_unit_test(a_body_that_the_log_lacks_is_not_taken_for_an_earlier_one),
         cmocka_unit_test(streams_that_share_the_log_are_copied),
         cmocka_unit_test(borrowing_continues_when_another_stream_becomes_the_busy_one),
         cmocka_unit_test(nothing_is_lost_wherever_the_node_crashes),

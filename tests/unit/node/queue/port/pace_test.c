@@ -73,7 +73,9 @@ static void write_chunk(struct bench *b, unsigned port, uint32_t size)
 {
     struct port *p = b->ports[port];
     p->last_number++;
-    admission_add(p, blob_create(size));
+    struct blob *chunk = blob_create(size);
+    memset(chunk->data, 0, size);
+    admission_add(p, chunk);
     if (p->state == PORT_SYNCED) pace_post(p);
 }
 
