@@ -129,7 +129,8 @@ def test_message_beyond_the_memory_of_links(has_file):
         node = cluster.nodes[0]
         Tools(cluster).run("warrenctl", "set_vm_memory_high_watermark", "absolute", "4GB")  # The links keep their share.
         if not has_file:
-            (node.dir / "data/unread-links-1.tmp").mkdir()
+            for number in range(1, 20):
+                (node.dir / f"data/unread-{number}.tmp").mkdir()
         with kit.connected(node) as client:
             for queue in "first", "second", "third":
                 kit.declare(client, queue)
@@ -184,7 +185,7 @@ def blocked_shovel(mib):
 def test_damaged_file_of_a_link():
     """The shovel restarts, and its source delivers the message again"""
     with blocked_shovel(17) as node:
-        with open(node.dir / "data/unread-links-2.tmp", "r+b") as file:
+        with open(node.dir / "data/unread-2.tmp", "r+b") as file:
             file.write(b"damage")
         kit.wait_for_log(node, "node spill_unreadable")
 

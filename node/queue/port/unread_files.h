@@ -16,8 +16,6 @@ struct unread_files_params {
     struct temporary_space space;
 };
 
-/* Deletes the files of an earlier process. It blocks, and ignores errors. */
-void unread_files_delete_old(struct fs *fs, const char *directory);
 /* Lets the broker's pool use files. Borrows what the parameters point to. */
 struct unread_files *unread_files_open(const struct unread_files_params *params);
 /* Ends the use of the broker and the executor, which must still report its jobs. `files` is freed with its last file. */

@@ -1,9 +1,5 @@
 #include "node/runtime/link_runner/block_file.h"
 
-#include <inttypes.h>
-#include <limits.h>
-#include <stdio.h>
-
 #include "base/mem.h"
 #include "base/memory_budget.h"
 #include "node/queue/port/temporary_file.h"
@@ -17,46 +13,23 @@ struct block_files {
     struct block_store store;
     struct node *node;
     struct temporary_space space;
-    uint64_t last_number;
     uint64_t retry_ms;
-    uint64_t alarm_since_ms; /* 0: The files keep no alarm on. */
 };
 
-struct block_file {
-    uint64_t number;
-    uint32_t checksums[LINK_BLOCK_BYTES / TEMPORARY_CHECKED_BYTES];
-};
-
-static const char *path_of(const struct block_files *files, const struct block_file *f, char path[static PATH_MAX])
+static struct temporary_file *create_file(struct block_files *files, struct slice bytes, struct err *err)
 {
-    snprintf(path, PATH_MAX, "%s/" UNREAD_FILE_PREFIX "links-%" PRIu64 ".tmp", files->space.directory, f->number);
-    return path;
+    struct temporary_file *f = temporary_file_create(&files->space, bytes.size);
+    if (!f) err_set(err, ERR_REFUSED, "too little free disk space");
+    if (!f || !temporary_file_write(f, bytes, false, err)) return f;
+    temporary_file_destroy(f);
+    return NULL;
 }
 
-static struct block_file *create_file(struct block_files *files, struct slice bytes, struct err *err)
-{
-    char path[PATH_MAX];
-    CHECK(bytes.size <= LINK_BLOCK_BYTES);
-    if (!temporary_space_reserve(&files->space, bytes.size)) {
-        err_set(err, ERR_REFUSED, "too little free disk space");
-        return NULL;
-    }
-    struct block_file *f = mem_alloc(sizeof *f);
-    f->number = files->last_number + 1;
-    if (temporary_file_write(&files->space, path_of(files, f, path), bytes, false, f->checksums, err)) {
-        temporary_space_release(&files->space, bytes.size);
-        mem_free(f);
-        return NULL;
-    }
-    files->last_number++;
-    return f;
-}
-
-static struct block_file *write_block(struct block_store *store, struct slice bytes)
+static struct temporary_file *write_block(struct block_store *store, struct slice bytes)
 {
     struct block_files *files = (struct block_files *)store;
     struct err err;
-    struct block_file *f = create_file(files, bytes, &err);
+    struct temporary_file *f = create_file(files, bytes, &err);
     if (f) return f;
     store->can_write = false;
     files->retry_ms = node_uptime_ms(files->node) + RETRY_MS;
@@ -67,26 +40,16 @@ static struct block_file *write_block(struct block_store *store, struct slice by
     return NULL;
 }
 
-static bool read_block(struct block_store *store, const struct block_file *f, uint8_t *to, size_t size)
+static bool read_block(struct block_store *store, const struct temporary_file *f, uint8_t *to, size_t size)
 {
     const struct block_files *files = (struct block_files *)store;
-    char path[PATH_MAX];
     struct err err;
-    if (!temporary_file_read(&files->space, path_of(files, f, path), f->checksums, 0, to, size, &err)) return true;
+    if (!temporary_file_read(f, 0, to, size, &err)) return true;
     logger_printf(node_settings(files->node)->logger, LOG_WARN, -1,
                   "node spill_unreadable error=\"%s\" action=\"the shovel or federation link that held this message "
                   "restarts; check the disk\"",
                   err.text);
     return false;
-}
-
-static void remove_block(struct block_store *store, struct block_file *f, size_t size)
-{
-    const struct block_files *files = (struct block_files *)store;
-    char path[PATH_MAX];
-    temporary_file_delete(&files->space, path_of(files, f, path), size);
-    temporary_space_release(&files->space, size);
-    mem_free(f);
 }
 
 static bool has_space(const struct block_store *store, uint64_t bytes)
@@ -98,7 +61,7 @@ struct block_store *block_file_open(struct node *node)
 {
     struct block_files *files = mem_alloc(sizeof *files);
     *files = (struct block_files){
-        .store = {.can_write = true, .write = write_block, .read = read_block, .remove = remove_block},
+        .store = {.can_write = true, .write = write_block, .read = read_block, .remove = temporary_file_destroy},
         .node = node,
         .space = spill_files_space(node)};
     files->store.has_space = has_space;
@@ -116,10 +79,10 @@ static void retry_writing(struct block_files *files, uint64_t now_ms)
     struct slice probe = slice_str("?");
     struct err err;
     if (!temporary_space_fits(&files->space, LINK_BLOCK_BYTES)) return;
-    struct block_file *f = create_file(files, probe, &err);
+    struct temporary_file *f = create_file(files, probe, &err);
     files->retry_ms = now_ms + RETRY_MS;
     files->store.can_write = f != NULL;
-    if (f) remove_block(&files->store, f, probe.size);
+    if (f) temporary_file_destroy(f);
 }
 
 void block_file_tick(struct block_store *store)
@@ -128,9 +91,7 @@ void block_file_tick(struct block_store *store)
     uint64_t now_ms = node_uptime_ms(files->node);
     store->bytes_max = memory_budget_bytes(node_settings(files->node)->memory_limit, MEMORY_LINKS, 1);
     store->message_max = 2 * store->bytes_max > MESSAGE_BYTES_MIN ? 2 * store->bytes_max : MESSAGE_BYTES_MIN;
-    if (!atomic_load(&files->space.totals->keeps_alarm)) files->alarm_since_ms = 0;
-    else if (!files->alarm_since_ms) files->alarm_since_ms = now_ms;
-    uint64_t alarm_ms = files->alarm_since_ms ? now_ms - files->alarm_since_ms : 0;
+    uint64_t alarm_ms = atomic_load(&files->space.totals->alarm_ms);
     store->wants_files_back = alarm_ms >= UNREAD_ALARM_MS;
     store->needs_files_back = alarm_ms >= UNREAD_ALARM_NO_ACK_MS;
     if (!store->can_write && now_ms >= files->retry_ms) retry_writing(files, now_ms);

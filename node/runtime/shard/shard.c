@@ -6,7 +6,6 @@
 #include "node/runtime/shard/spill_files.h"
 
 #include "node/queue/machine/queue_machine.h"
-#include "node/queue/port/unread_files.h"
 #include "node/runtime/shard/audit.h"
 #include "node/runtime/shard/site.h"
 #include "replication/sys/socket.h"
@@ -93,7 +92,8 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .standby_wal_bytes = settings->standby_wal_bytes,
         .scrub = shard_scrub_open(s),
     });
-    if (s->id == 0) unread_files_delete_old(fs_posix(), settings->data_dir);
+    struct temporary_space temporary = spill_files_space(s->node);
+    if (s->id == 0) temporary_space_clear(&temporary);
     int code = engine_open(s->engine, err);
     s->membership.floors = NULL;
     if (!code && s->id == 0) archive_lanes_open(&s->archive_lanes, &s->loop, shard_standby(s));

@@ -11,6 +11,7 @@ struct spill_files {
     struct executor *thread;
     struct shard *shard;
     struct unread_files *unread;
+    uint64_t alarm_since_ms; /* on shard 0; 0: The files keep no alarm on. */
 };
 
 static void submit(struct executor *starter, struct job *job)
@@ -56,5 +57,9 @@ void spill_files_note_disk(struct shard *s, const struct disk_room *room)
     without.free_bytes += atomic_load(&totals->bytes);
     uint64_t spare_bytes = without.free_bytes - u64_min(without.free_bytes, room->limit + room->unsaved_bytes);
     atomic_store(&totals->spare_bytes, now.near ? 0 : spare_bytes);
-    atomic_store(&totals->keeps_alarm, now.low && !disk_room_judge(&without).low);
+    struct spill_files *files = s->spill_files;
+    if (!files) return;
+    if (!now.low || disk_room_judge(&without).low) files->alarm_since_ms = 0;
+    else if (!files->alarm_since_ms) files->alarm_since_ms = shard_now_ms(s);
+    atomic_store(&totals->alarm_ms, files->alarm_since_ms ? shard_now_ms(s) - files->alarm_since_ms : 0);
 }

@@ -74,7 +74,6 @@ static void set_alarm(struct link_files *f, bool is_on)
 {
     note_fault(f, is_on ? "temporary files keep a disk alarm on" : "the disk alarm ends");
     f->alarm_since_ms = is_on ? f->site->run->now_ms : 0;
-    atomic_store(&f->totals.keeps_alarm, is_on);
     atomic_store(&f->totals.spare_bytes, is_on ? 0 : UINT64_MAX);
 }
 
@@ -85,6 +84,7 @@ void link_files_tick(struct link_files *f)
     bool has_files = atomic_load(&f->totals.bytes) > 0;
     disk_fill(f->disk, r->now_ms < f->full_until_ms);
     if (f->alarm_since_ms && !has_files) set_alarm(f, false);
+    atomic_store(&f->totals.alarm_ms, f->alarm_since_ms ? r->now_ms - f->alarm_since_ms : 0);
     if (f->alarm_since_ms && r->now_ms > f->alarm_since_ms + ALARM_MAX_MS)
         run_fail(r, "the temporary files of links keep a disk alarm on");
     if (r->phase != RUN_LOAD || r->now_ms < f->next_fault_ms || !has_files || f->alarm_since_ms) return;

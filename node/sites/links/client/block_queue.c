@@ -7,7 +7,7 @@ enum { HEADER_COPIES = 4 };
 
 struct link_block {
     struct block_store *store;
-    struct block_file *file; /* NULL: It is in `bytes`. */
+    struct temporary_file *file; /* NULL: It is in `bytes`. */
     uint32_t size, references;
     uint8_t bytes[];
 };
@@ -42,7 +42,7 @@ uint64_t block_store_headers_max(const struct block_store *store)
 static struct link_block *create_block(struct block_store *store, struct slice bytes)
 {
     bool needs_file = store && store->bytes >= store->bytes_max && store->can_write;
-    struct block_file *file = needs_file ? store->write(store, bytes) : NULL;
+    struct temporary_file *file = needs_file ? store->write(store, bytes) : NULL;
     struct link_block *block = mem_alloc(sizeof *block + (file ? 0 : bytes.size));
     *block = (struct link_block){.store = store, .file = file, .size = (uint32_t)bytes.size};
     if (file) {
@@ -59,7 +59,7 @@ static void release_block(struct link_block *block)
     struct block_store *store = block->store;
     if (--block->references) return;
     if (block->file) {
-        store->remove(store, block->file, block->size);
+        store->remove(block->file);
         store->file_count--;
     } else if (store) {
         store->bytes -= block->size;

@@ -14,7 +14,7 @@ enum { LINK_BLOCK_BYTES = 256 << 10 }; /* A smaller message needs no blocks. */
 
 #define BLOCK_UNREADABLE_REASON "a temporary file of a large message is damaged or cannot be read; check the disk"
 
-struct block_file;
+struct temporary_file;
 
 /* The memory and the files that the links of a node share. */
 struct block_store {
@@ -26,10 +26,10 @@ struct block_store {
     bool wants_files_back, needs_files_back;
     const void *borrower; /* the one link that may continue while the store is full */
     /* Writes at most LINK_BLOCK_BYTES, or clears `can_write` and returns NULL. */
-    struct block_file *(*write)(struct block_store *store, struct slice bytes);
+    struct temporary_file *(*write)(struct block_store *store, struct slice bytes);
     /* Returns false if the file is damaged or cannot be read. */
-    bool (*read)(struct block_store *store, const struct block_file *file, uint8_t *to, size_t size);
-    void (*remove)(struct block_store *store, struct block_file *file, size_t size);
+    bool (*read)(struct block_store *store, const struct temporary_file *file, uint8_t *to, size_t size);
+    void (*remove)(struct temporary_file *file);
     bool (*has_space)(const struct block_store *store, uint64_t bytes); /* for so much in further files */
 };
 

@@ -13,7 +13,7 @@ enum { BODY_BYTES = 3 * LINK_BLOCK_BYTES + 100, RESTART_MS = 6000 };
 
 #define BODY_START "abcdefghijklmnopqrst"
 
-struct block_file {
+struct temporary_file {
     uint64_t number;
     uint8_t bytes[];
 };
@@ -24,25 +24,24 @@ static struct {
     uint64_t last_number, damaged_number, space_bytes;
 } disk;
 
-static struct block_file *write_file(struct block_store *store, struct slice bytes)
+static struct temporary_file *write_file(struct block_store *store, struct slice bytes)
 {
-    struct block_file *file = mem_alloc(sizeof *file + bytes.size);
+    struct temporary_file *file = mem_alloc(sizeof *file + bytes.size);
     (void)store;
     file->number = ++disk.last_number;
     memcpy(file->bytes, bytes.data, bytes.size);
     return file;
 }
 
-static bool read_file(struct block_store *store, const struct block_file *file, uint8_t *to, size_t size)
+static bool read_file(struct block_store *store, const struct temporary_file *file, uint8_t *to, size_t size)
 {
     (void)store;
     memcpy(to, file->bytes, size);
     return file->number != disk.damaged_number;
 }
 
-static void remove_file(struct block_store *store, struct block_file *file, size_t size)
+static void remove_file(struct temporary_file *file)
 {
-    (void)store, (void)size;
     mem_free(file);
 }
 
