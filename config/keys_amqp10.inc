@@ -7,8 +7,8 @@
  "clients, all, or none. The others keep their AMQP 1.0 encoding.",
  .choices = "jms|all|none"},
 {"activemq_conventions", KEY_BOOLEAN, AT(amqp10.activemq_conventions), "true", 0, 0,
- "Give JMS and STOMP clients ActiveMQ's virtual topics, wildcard `>`, composite destinations and "
- "`AMQ_SCHEDULED_DELAY`, unless the cluster's `compatibility_version` is 1.0. Use the same value on all nodes."},
+ "Give JMS and STOMP clients [ActiveMQ's conventions](../operate/activemq.md#conventions). Use the same value on "
+ "all nodes."},
 {"link_max_per_session", KEY_INTEGER, AT(amqp10.link_max), "65536", 1, UINT32_MAX,
  "The maximum number of links of an AMQP 1.0 session."},
 {"max_link_credit", KEY_INTEGER, AT(amqp10.link_credit), "4096", 1, INT32_MAX,

@@ -42,8 +42,8 @@
 {"kafka.default_partitions", KEY_INTEGER, AT(kafka.default_partitions), "1", 1, 1000,
  "The number of partitions of a new topic, unless the client chooses one."},
 {"kafka.default_retention_ms", KEY_INTEGER, AT(kafka.default_retention_ms), "-1", -1, 315360000000,
- "How long a new topic keeps its records, unless its `retention.ms` or a policy says otherwise. Kafka's default is "
- "604800000, which is 7 days. It is rounded up to seconds. -1 or 0 means forever.", .example = "604800000"},
+ "The retention of a new topic without `retention.ms` or a policy, in milliseconds, rounded up to seconds. -1 or 0 "
+ "means forever, unlike Kafka's default of 7 days.", .example = "604800000"},
 {"kafka.default_retention_bytes", KEY_INTEGER, AT(kafka.default_retention_bytes), "-1", -1, INT64_MAX,
  "Likewise, the size of each partition of a new topic. -1 or 0 means no limit.", .example = "10GB"},
 {"kafka.max_request_size", KEY_INTEGER, AT(kafka.request_size_max), "104857600", 65536, 512 << 20,

@@ -7,11 +7,11 @@
             "The minimum log level for the category `" name "`.", .choices = LOG_LEVELS, .example = "info" \
     }
 {"log.file", KEY_TEXT, AT(log.file), "", 0, 0,
- "The log file: an absolute path, or a name in log.dir. `false` disables file logging. If neither log.file nor "
- "log.dir is set, the node writes no log file.",
+ "The log file: an absolute path, a name in log.dir, or `false`. Default: `NODENAME.log` if log.dir is set, "
+ "otherwise none.",
  .section = "Logging"},
 {"log.dir", KEY_TEXT, AT(log.dir), "", 0, 0,
- "The directory of the log file. If log.file is not set, the file is named after the node: `NODENAME.log`.",
+ "The directory of the log file.",
  .example = "/var/log/warren"},
 {"log.level", KEY_TEXT, AT(log.level), "info", 0, 0,
  "The minimum log level for outputs and categories that have no level of their own.", .choices = LOG_LEVELS},
@@ -31,8 +31,7 @@ LOG_CATEGORY("ra", 8),
  "`domain`, `node`, `shard` and `fields` (the key=value pairs of the event).",
  .choices = "plaintext|json"},
 {"log.file.rotation.size", KEY_INTEGER, AT(log.rotation_size), "0", 0, INT64_C(1) << 40,
- "Rotate the log file when it reaches this size, in bytes. The old file is renamed to `FILE.0`. 0 disables "
- "rotation by size."},
+ "Rotate the log file at this size, in bytes. 0 disables this."},
 {"log.file.rotation.date", KEY_TEXT, AT(log.rotation_date), "", 0, 0,
  "Rotate the log file on a schedule, in UTC. $D0 is daily at midnight, $W1D6 is Mondays at 06:00, and $M1D0 is "
  "midnight on the first day of each month.",
@@ -40,8 +39,7 @@ LOG_CATEGORY("ra", 8),
 {"log.file.rotation.count", KEY_INTEGER, AT(log.rotation_count), "10", 0, 1000,
  "The number of rotated log files to keep. `FILE.0` is the newest. 0 keeps none."},
 {"log.console", KEY_BOOLEAN, AT(log.console), "false", 0, 0,
- "Log to the console in addition to other outputs. If no other output is configured, the node always logs to the "
- "console."},
+ "Also log to the console. A node without another output always does."},
 {"log.console.stdio", KEY_TEXT, AT(log.console_stdio), "stderr", 0, 0, "The output stream for console logging.",
  .choices = "stderr|stdout"},
 {"log.console.level", KEY_TEXT, AT(log.console_level), "", 0, 0, "The minimum log level for the console.",
@@ -50,12 +48,10 @@ LOG_CATEGORY("ra", 8),
  "The format of console log lines.", .choices = "plaintext|json"},
 {"log.syslog", KEY_BOOLEAN, AT(log.syslog), "false", 0, 0, "Log to a syslog server."},
 {"log.syslog.host", KEY_TEXT, AT(log.syslog_host), "localhost", 0, 0,
- "The host name or address of the syslog server, or the path of a local socket such as `/dev/log`. log.syslog.ip "
- "is an alias."},
+ "The syslog server, or the path of a local socket such as `/dev/log`."},
 {"log.syslog.port", KEY_INTEGER, AT(log.syslog_port), "514", 1, 65535, "The port of the syslog server."},
 {"log.syslog.transport", KEY_TEXT, AT(log.syslog_transport), "udp", 0, 0,
- "The transport for syslog messages. `tcp` prefixes each message with its length (RFC 6587) and buffers up to 256 "
- "KiB while the server is unreachable. TLS is not supported.",
+ "The transport for syslog. `tcp` uses the framing of RFC 6587. TLS is not supported.",
  .choices = "udp|tcp"},
 {"log.syslog.protocol", KEY_TEXT, AT(log.syslog_protocol), "rfc3164", 0, 0, "The syslog protocol format.",
  .choices = "rfc3164|rfc5424"},

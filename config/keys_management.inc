@@ -1,30 +1,24 @@
 /* The keys of the HTTP API, Prometheus, imported definitions and shovels. */
 {"management.tcp", KEY_ADDRESS, AT(management_tcp), "", 0, 0,
- "The `host:port` or port of the management listener, which serves the management page, the HTTP API, health "
- "checks and metrics over plain HTTP. Default: port 15672 if enabled_plugins lists rabbitmq_management, otherwise "
- "disabled.",
+ "The `host:port` or port for the management page, the HTTP API, health checks and metrics over plain HTTP. "
+ "Default: 15672 if `enabled_plugins` lists `rabbitmq_management`, otherwise none.",
  .section = "Management page, HTTP API and health checks"},
 {"management.socket", KEY_TEXT, AT(management_socket), "", 0, 0,
- "The path of a Unix socket that serves the HTTP API, or `none` to disable it. On this socket, root and the node's "
- "own user are administrators without a password. Default: an abstract socket that the command-line tools find "
- "automatically.",
+ "The path of the [local socket](access.md#the-local-socket), on which root and the node's user need no password, "
+ "or `none`. Default: an abstract socket.",
  .example = "/run/warren/warren.sock"},
 {"management.tcp.port", KEY_INTEGER, AT(management_tcp_port), "0", 0, 65535,
- "The port of the management listener, in RabbitMQ's notation. Use either management.tcp or this key. 0 means not "
- "set."},
+ "RabbitMQ's notation for the port of management.tcp. Use only one of them."},
 {"management.tcp.ip", KEY_TEXT, AT(management_tcp_ip), "", 0, 0,
- "The address of the management listener, in RabbitMQ's notation. If no port is set, the port is 15672. Default: "
- "all addresses."},
+ "The address for management.tcp.port. If no port is set, the port is 15672. Default: all addresses."},
 {"management.ssl.port", KEY_INTEGER, AT(management_ssl_port), "0", 0, 65535,
- "The port of the HTTPS management listener, which can run with or without management.tcp. Setting it to 0 "
- "disables the listener. If this key is not set but management.ssl.certfile is, the port is 15671, or 15672 if no "
- "plain HTTP listener is configured."},
+ "The port of the HTTPS management listener; 0 disables it. If only management.ssl.certfile is set, it is 15671, "
+ "or 15672 without a plain HTTP listener."},
 {"management.ssl.ip", KEY_TEXT, AT(management_ssl_ip), "", 0, 0,
  "The address of the HTTPS management listener. Default: all addresses."},
 TLS_FILES("management.ssl.", management_ssl, "the HTTPS management listener"),
 {"management.ssl.verify", KEY_TEXT, AT(management_rules.verify), "verify_none", 0, 0,
- "Whether to verify the certificates of browsers and tools. With verify_peer, the node requests a certificate and "
- "refuses a client whose certificate is invalid.",
+ "Whether to verify client certificates, as with ssl_options.verify.",
  .choices = "verify_none|verify_peer"},
 TLS_SERVER_RULES("management.ssl.", management_rules),
 TLS_RULES("management.ssl.", management_rules, "a client's"),
@@ -57,8 +51,8 @@ TLS_RULES("management.ssl.", management_rules, "a client's"),
 {"management.headers.xss_protection", KEY_TEXT, AT(management.xss_protection), "", 0, 0,
  "The `X-XSS-Protection` header of all HTTP responses.", .example = "1; mode=block"},
 {"management.rates_mode", KEY_TEXT, AT(management.rates_mode), "basic", 0, 0,
- "Which message rates are recorded. `basic` records rates and historical samples. `detailed` also records the "
- "rates from each exchange to a queue and from a queue to each channel. `none` records no rates or samples.",
+ "`basic` records rates and historical samples. `detailed` adds the rates from each exchange to a queue and from a "
+ "queue to each channel. `none` records nothing.",
  .choices = "basic|detailed|none"},
 {"management.sample_retention_policies.", KEY_PAIRS, AT(management.samples), "", 0, 0,
  "The interval between historical samples, in seconds, as management.sample_retention_policies.SET.SPAN. `SET` is "
@@ -73,8 +67,7 @@ TLS_RULES("management.ssl.", management_rules, "a client's"),
  "Show the message counts of queues even if management.disable_stats is `true`."},
 
 {"prometheus.tcp.port", KEY_INTEGER, AT(prometheus_tcp_port), "0", 0, 65535,
- "The port of a dedicated metrics listener, which requires no credentials by default. With 0, there is no such "
- "listener unless enabled_plugins lists rabbitmq_prometheus, which opens RabbitMQ's port 15692.",
+ "The port of a listener for metrics only. With 0, it is 15692 if `enabled_plugins` lists `rabbitmq_prometheus`.",
  .section = "Prometheus"},
 {"prometheus.tcp.ip", KEY_TEXT, AT(prometheus_tcp_ip), "", 0, 0,
  "The address of the metrics listener. Default: all addresses."},
@@ -82,30 +75,24 @@ TLS_RULES("management.ssl.", management_rules, "a client's"),
  "`ADDRESS:PORT` of the metrics listener without TLS, or `none` to disable it.", .choices = "none",
  .example = "none"},
 {"prometheus.ssl.port", KEY_INTEGER, AT(prometheus_ssl_port), "0", 0, 65535,
- "The port of an HTTPS metrics listener, which can run with or without prometheus.tcp.port. Setting it to 0 "
- "disables the listener. If this key is not set but prometheus.ssl.certfile is, the port is 15691, as in "
- "RabbitMQ."},
+ "The port of an HTTPS listener for metrics; 0 disables it. If only prometheus.ssl.certfile is set, it is 15691."},
 {"prometheus.ssl.ip", KEY_TEXT, AT(prometheus_ssl_ip), "", 0, 0,
  "The address of the HTTPS metrics listener. Default: all addresses."},
 TLS_FILES("prometheus.ssl.", prometheus_ssl, "the HTTPS metrics listener"),
 {"prometheus.ssl.verify", KEY_TEXT, AT(prometheus_rules.verify), "verify_none", 0, 0,
- "Whether to verify the certificates of scrapers. With verify_peer, the node requests a certificate and refuses a "
- "client whose certificate is invalid.",
+ "Whether to verify client certificates, as with ssl_options.verify.",
  .choices = "verify_none|verify_peer"},
 TLS_SERVER_RULES("prometheus.ssl.", prometheus_rules),
 TLS_RULES("prometheus.ssl.", prometheus_rules, "a client's"),
 {"prometheus.path", KEY_TEXT, AT(prometheus_path), "/metrics", 0, 0,
- "The URL path that replaces `/metrics` on the metrics listeners. `/per-object` and the other endpoints are below "
- "this path."},
+ "The path that replaces `/metrics` on the metrics listeners."},
 {"prometheus.return_per_object_metrics", KEY_BOOLEAN, AT(prometheus_per_object), "false", 0, 0,
- "Make `/metrics` return the same as `/metrics/per-object`: separate series for every queue, connection and "
- "channel."},
+ "Make `/metrics` return the same as `/metrics/per-object`."},
 {"prometheus.authentication.enabled", KEY_BOOLEAN, AT(prometheus_authentication), "false", 0, 0,
  "Require the credentials of a user with the `monitoring` tag on the metrics listeners."},
 
 {"definitions.import_backend", KEY_TEXT, AT(definitions_backend), "local_filesystem", 0, 0,
- "The source of the definitions to import at startup: local_filesystem reads load_definitions, and `https` "
- "downloads definitions.https.url.",
+ "Whether a starting node imports load_definitions or downloads definitions.https.url.",
  .choices = "local_filesystem|https", .section = "Definitions import"},
 {"definitions.https.url", KEY_TEXT, AT(definitions_url), "", 0, 0,
  "The `https://` or `http://` URL of the definitions. If the download fails, a new node does not start; a node "
@@ -116,8 +103,7 @@ TLS_RULES("prometheus.ssl.", prometheus_rules, "a client's"),
 TLS_FILES("definitions.tls.", definitions_tls, "client authentication to the definitions server"),
 TLS_RULES("definitions.tls.", definitions_rules, "the server's"),
 {"definitions.skip_if_unchanged", KEY_BOOLEAN, AT(definitions_skip), "false", 0, 0,
- "Skip the import if the definitions have not changed since the last import. Objects that were deleted in the "
- "meantime are then not recreated."},
+ "Skip the import if the definitions have not changed since the last one."},
 {"definitions.hashing.algorithm", KEY_TEXT, AT(definitions_hash), "sha256", 0, 0,
  "The hash function that detects changed definitions.", .choices = "sha|sha224|sha256|sha384|sha512|md5"},
 {"load_definitions", KEY_TEXT, AT(load_definitions), "", 0, 0,

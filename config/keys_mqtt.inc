@@ -58,8 +58,7 @@
  "MQTT 3.1 and 3.1.1 get exactly this time.",
  .infinite = true},
 {"mqtt.max_sessions_per_vhost", KEY_INTEGER, AT(mqtt.session_max), "1000000", 1, UINT32_MAX,
- "The maximum number of MQTT sessions of a virtual host, with or without a connection, or `infinity`. Each Raft "
- "group enforces its share, so the limit is approximate.",
+ "The approximate maximum number of MQTT sessions of a virtual host, or `infinity`.",
  .infinite = true},
 {"mqtt.retained_message_store.max_messages", KEY_INTEGER, AT(mqtt.retained_max), "100000", 1, UINT32_MAX,
  "The maximum number of retained messages of a virtual host, or `infinity`.", .infinite = true},
@@ -67,8 +66,7 @@
  INT64_C(1) << 50, "The maximum size of all retained messages of a virtual host, in bytes, or `infinity`.",
  .infinite = true},
 {"mqtt.prefetch", KEY_INTEGER, AT(mqtt.prefetch), "10", 1, 65535,
- "The maximum number of QoS 1 and QoS 2 messages that a client has received and not yet acknowledged. An MQTT 5 "
- "client can lower it with Receive Maximum.",
+ "The maximum number of unacknowledged deliveries to a client. MQTT 5 clients can lower it with Receive Maximum.",
  .clamped = true},
 {"mqtt.topic_alias_maximum", KEY_INTEGER, AT(mqtt.topic_alias_max), "16", 0, 65535,
  "The maximum number of topic aliases of a connection, in each direction."},

@@ -13,6 +13,7 @@ UNITS = ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"))
 UNIT_NAMES = {"bytes per second": "bytes/s", "bytes": "bytes", "milliseconds": "ms", "seconds": "s"}
 UNLIMITED = 1 << 50
 CHOICES_MAX = 80    # characters of choices that are not repeated
+WEBSOCKET_SECTION = "Web STOMP, Web MQTT and Web AMQP"
 HEAD = ["", "| Key | Default | Values | Description |", "| --- | --- | --- | --- |"]
 
 
@@ -87,6 +88,8 @@ def rows_of(text: str) -> Iterator[Row]:
         default = next((note[9:] for note in notes if note.startswith("default: ")), value)
         unit = unit_of(block[0])
         values = values_of([note for note in notes if not note.startswith("default: ")], unit)
+        if re.search(r"(^|[._])port$", key) and values.endswith(" to 65,535"):    # The range of a port needs no mention.
+            values = ""
         sentence = block[0][2:]
         if unit and default.isdigit() and f" {unit}" in default_of(default, unit):    # The Default column has the unit.
             sentence = re.sub(rf", in (?:{'|'.join(UNIT_NAMES)})(?=\.)", "", sentence, count=1)
@@ -122,16 +125,40 @@ def without_repeats(rows: Iterable[Row]) -> Iterator[Row]:
             yield row
 
 
+def generalised(row: Row, defaults: dict[str, str]) -> Row:
+    """Returns the row without its key, and without the words that only say which of several similar keys it describes."""
+    unprefixed = row.key.partition(".")[2]
+    if re.fullmatch(rf"Like `?{re.escape(unprefixed)}`?, for [\w ]+ listeners\.", row.sentence) and defaults[unprefixed] == row.default:
+        return Row("", "", "", "The same meaning and default as without the protocol's prefix.")
+    sentence = re.sub(r"the category `?\w+`?\.", "that category.", row.sentence)
+    if row.key.startswith("web_") and not row.key.endswith(".port"):
+        sentence = re.sub(r"Web (?:STOMP|MQTT|AMQP) (?=listener)", "", sentence)
+        sentence = re.sub(r"Web (?:STOMP|MQTT|AMQP) (?=connections)", "this protocol's WebSocket ", sentence)
+    return row._replace(key="", sentence=sentence)
+
+
+def sections(text: str) -> dict[str, dict[Row, list[str]]]:
+    """Returns the keys by section and description. The protocols over WebSocket share one section, because most of their keys agree."""
+    defaults = {row.key: row.default for row in rows_of(text)}
+    found: dict[str, dict[Row, list[str]]] = {}
+    section: dict[Row, list[str]] = {}
+    for row in without_repeats(rows_of(text)):
+        if row.key:
+            section.setdefault(generalised(row, defaults), []).append(f"`{row.key}`")
+        else:
+            section = found.setdefault(WEBSOCKET_SECTION if row.sentence.startswith("Web ") else row.sentence, {})
+    return found
+
+
 def tables(text: str) -> str:
-    """Markdown: a heading for each section, a row for each key."""
+    """Returns Markdown with a table for each section. Keys with the same default, values and description share a row."""
     roots = {row.key.partition(".")[0] for row in rows_of(text) if "." in row.key}
     lines: list[str] = []
-    for row in without_repeats(rows_of(text)):
-        if not row.key:
-            lines += [*([""] if lines else []), f"## {row.sentence}", *HEAD]
-        else:
-            lines.append(f"| `{row.key}` | {row.default} | {row.values} | {marked(row.sentence, roots)} |")
-    return "\n".join(lines) + "\n"
+    for title, rows in sections(text).items():
+        lines += [f"## {title}", *HEAD]
+        lines += [f"| {', '.join(names)} | {row.default} | {row.values} | {marked(row.sentence, roots)} |" for row, names in rows.items()]
+        lines.append("")
+    return "\n".join(lines)
 
 
 def aliases(root: pathlib.Path) -> str:
