@@ -173,6 +173,13 @@ groups:
         annotations:
           summary: 'The {{ $labels.kind }} link {{ $labels.name }} on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind'
           description: 'Run warrenctl shovel_status or warrenctl federation_status to see the backlog. Check the network and whether the destination is full or slow. See docs/operate/links.md'
+      - alert: WarrenLinkLeftQueue
+        expr: warren_link_cleanups > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'An ended or changed link of {{ $labels.instance }} has left a queue at its former source'
+          description: 'Run warrenctl list_link_cleanups to see the queue and its backlog. Move its messages with a shovel, or delete it. See docs/operate/links.md#federated-exchanges'
       - alert: WarrenDownstreamAway
         expr: warren_downstream_up == 0 and warren_downstream_messages > 0
         for: 2m

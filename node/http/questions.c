@@ -48,6 +48,7 @@ bool question_list(struct http *h, struct slice question, struct sink sink)
     else if (slice_is(word, "queues")) queues_here(h, &view, rest, sink);
     else if (slice_is(word, "half messages")) halves_here(h, sink);
     else if (slice_is(word, "links")) links_here(h, sink);
+    else if (slice_is(word, "link cleanups")) link_cleanups_here(h, sink);
     else if (slice_is(word, "downstreams")) downstreams_here(h, sink);
     else if (slice_is(word, "stream readers")) stream_readers_here(h, sink);
     else if (slice_is(word, "stream publishers")) stream_publishers_here(h, sink);

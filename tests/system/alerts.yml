@@ -65,6 +65,7 @@ tests:
     input_series:
       - {series: 'warren_link_up{instance="a",kind="shovel",name="s"}', values: '1x4 0x30'}
       - {series: 'warren_link_lag_seconds{instance="a",kind="shovel",name="s"}', values: '0x4 0+60x30'}
+      - {series: 'warren_link_cleanups{instance="a"}', values: '0x4 1x30'}
       - {series: 'warren_downstream_up{instance="a",exchange="x",downstream="south"}', values: '0x30'}
       - {series: 'warren_downstream_messages{instance="a",exchange="x",downstream="south"}', values: '0x9 5x20'}
       - {series: 'warren_certificate_not_after_seconds{instance="a",protocol="https",address="p"}', values: '1209900x30'}
@@ -82,6 +83,10 @@ tests:
       - eval_time: 15m
         alertname: WarrenLinkLags
         exp_alerts: [{exp_labels: {instance: a, kind: shovel, name: s, severity: warning}, exp_annotations: {summary: 'The shovel link s on a is 10m 0s behind', description: 'Run warrenctl shovel_status or warrenctl federation_status to see the backlog. Check the network and whether the destination is full or slow. See docs/operate/links.md'}}]
+      - {eval_time: 15m, alertname: WarrenLinkLeftQueue}
+      - eval_time: 25m
+        alertname: WarrenLinkLeftQueue
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'An ended or changed link of a has left a queue at its former source', description: 'Run warrenctl list_link_cleanups to see the queue and its backlog. Move its messages with a shovel, or delete it. See docs/operate/links.md#federated-exchanges'}}]
       - {eval_time: 9m, alertname: WarrenDownstreamAway}
       - eval_time: 15m
         alertname: WarrenDownstreamAway

@@ -13,6 +13,7 @@ SHOVEL_COLUMNS = ("destination", "destination_protocol", "destination_queue", "l
 LINK_KEYS = ("error", "exchange", "id", "last_changed", "local_connection", "queue", "status", "type", "upstream",
              "upstream_exchange", "upstream_queue", "uri", "vhost", "lag_messages", "lag_seconds", "undeliverable")
 DOWNSTREAM_KEYS = ("downstream", "exchange", "vhost", "status", "messages", "queue", "node")
+CLEANUP_KEYS = ("vhost", "name", "upstream", "uri", "queue", "messages", "reason")
 # Where the API has what the column shows.
 SHOVEL_FIELDS = {"destination": "dest_uri", "source": "src_uri", "destination_protocol": "dest_protocol",
                  "source_protocol": "src_protocol", "destination_queue": "dest_queue", "source_queue": "src_queue",
@@ -89,6 +90,14 @@ def federation_status(call):
     if call.formatter in (None, "table"):
         return Report("[" + ",\n ".join(term(link) for link in links) + "]", links)
     return Rows(LINK_KEYS, links, listing=True)
+
+
+@command("list_link_cleanups", "[--no-table-headers]",
+         "Lists the queues that ended or changed links have left at their sources, and why they remain", "Federation", BOTH)
+def list_link_cleanups(call):
+    rows = [{key: "" if one.get(key) is None else one[key] for key in CLEANUP_KEYS}
+            for one in call.api.get("/api/link-cleanups")]
+    return Rows(CLEANUP_KEYS, rows, listing=True)
 
 
 @command("restart_federation_link", "<link_id>", "Restarts a running federation link", "Federation", words=(1, 1),

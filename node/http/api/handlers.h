@@ -20,6 +20,7 @@ request_handler api_replica_add, api_replica_delete, api_replicas_grow, api_repl
 request_handler api_bindings_list, api_bindings_between_list, api_binding_post, api_binding_get, api_binding_delete;
 request_handler api_shovels_list, api_shovel_get, api_shovel_delete, api_shovel_restart;
 request_handler api_federation_links_list, api_federation_links_down, api_federation_link_restart;
+request_handler api_link_cleanups_list;
 request_handler api_federation_downstreams_list;
 request_handler api_half_messages_list;
 request_handler api_stream_connections_list, api_stream_connection_get, api_stream_connection_delete,

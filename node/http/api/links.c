@@ -1,4 +1,4 @@
-/* /api/shovels and /api/federation-links: what the runners of all nodes tell of their links (struct http_links). */
+/* /api/shovels, /api/federation-links and /api/link-cleanups: what the runners of all nodes report (struct http_links). */
 #include <stdio.h>
 
 #include "base/mem.h"
@@ -20,13 +20,38 @@ static const struct http_links *links_of(struct http *h)
     return atomic_load(&h->links);
 }
 
-void links_here(struct http *h, struct sink sink)
+/* The runner reports its links and its cleanups in one list. */
+struct status_filter {
+    bool wants_cleanups;
+    struct sink next;
+};
+
+static void filter_status(void *self, json_t *batch)
+{
+    const struct status_filter *f = self;
+    for (size_t i = json_array_size(batch); i-- > 0;)
+        if ((json_object_get(json_array_get(batch, i), "cleanup") != NULL) != f->wants_cleanups)
+            json_array_remove(batch, i);
+    f->next.add(f->next.self, batch);
+}
+
+static void status_here(struct http *h, struct status_filter filter)
 {
     const struct http_links *links = links_of(h);
     struct buf text = {0};
     if (links) links->status(links->self, &text);
-    sink_add_text(buf_slice(&text), sink);
+    sink_add_text(buf_slice(&text), (struct sink){filter_status, &filter});
     buf_close(&text);
+}
+
+void links_here(struct http *h, struct sink sink)
+{
+    status_here(h, (struct status_filter){false, sink});
+}
+
+void link_cleanups_here(struct http *h, struct sink sink)
+{
+    status_here(h, (struct status_filter){true, sink});
 }
 
 void link_restart_here(struct http *h, struct slice kind, struct slice vhost, struct slice name, struct slice upstream)
@@ -210,4 +235,26 @@ void api_federation_link_restart(struct request *r, struct answer *a)
         answer_not_found(a);
     }
     json_decref(found);
+}
+
+/* --- cleanups --- */
+
+static json_t *keep_cleanups(struct request *r, json_t *all)
+{
+    for (size_t i = json_array_size(all); i-- > 0;) {
+        const json_t *vhost = json_object_get(json_array_get(all, i), "vhost");
+        if (vhost && !caller_sees(r, slice_json(vhost))) json_array_remove(all, i);
+    }
+    return all;
+}
+
+void api_link_cleanups_list(struct request *r, struct answer *a)
+{
+    struct listing l;
+    if (!listing_open(&l, r, a)) return;
+    listing_begin(&l, "vhost,name");
+    struct sink sink = listing_prepared_sink(&l, keep_cleanups);
+    link_cleanups_here(r->http, sink);
+    peers_each(r, "link cleanups", (struct slice){0}, sink);
+    listing_finish(&l, l.count, l.count, a);
 }

@@ -108,6 +108,20 @@ static void add_downstreams(void *self, json_t *batch)
     json_decref(batch);
 }
 
+static void count_cleanups(void *count, json_t *batch)
+{
+    *(uint64_t *)count += json_array_size(batch);
+    json_decref(batch);
+}
+
+static void expose_cleanups(struct scrape *s, struct exposition *e)
+{
+    uint64_t count = 0;
+    link_cleanups_here(s->http, (struct sink){count_cleanups, &count});
+    expose_head(e, "link_cleanups", "gauge", "Queues that ended or changed links have left at their sources");
+    expose_count(e, "link_cleanups", slice_str(""), count);
+}
+
 bool scrape_links(struct scrape *s, struct exposition *e)
 {
     struct link_metrics m = {
@@ -135,5 +149,6 @@ bool scrape_links(struct scrape *s, struct exposition *e)
     expose_kind(e, &m.federation);
     expose_kind(e, &m.dynamic);
     expose_kind(e, &m.fixed);
+    expose_cleanups(s, &(struct exposition){e->out, "warren_"});
     return false;
 }

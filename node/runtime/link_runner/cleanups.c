@@ -1,10 +1,13 @@
-/* Keeps the records of shovels' source queues (sources.h), and runs the cleanup tasks that follow from them. */
+/* Keeps the records of the queues that links have at their sources (sources.h, former_links.h), and runs the cleanup
+ * tasks that follow from them. */
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "node/runtime/link_runner/runner_internal.h"
 #include "node/system/logger/logger.h"
 #include "router/json.h"
+
+enum { FORMER_LINKS_PER_TURN = 16 /* Storing one blocks the links for a commit. */ };
 
 /* Moves `changes`. */
 static bool store_records(struct runner *r, json_t *changes)
@@ -37,6 +40,62 @@ void cleanups_record_sources(struct runner *r, uint64_t nodes)
                        (is_first_node && !store_records(r, sources_reseal(&r->sources)));
 }
 
+static void note_federation(struct runner *r, const struct plan_item *link, bool bad, struct slice queue,
+                            const char *result)
+{
+    logger_printf(r->settings->logger, bad ? LOG_WARN : LOG_INFO, -1,
+                  "link federation-cleanup vhost=\"%s\" name=\"%s\" upstream=\"%s\" queue=\"%.*s\" result=\"%s\"",
+                  link->vhost, link->name, link->upstream, (int)queue.size, queue.size ? (const char *)queue.data : "", result);
+}
+
+/* Only the deletion of a link that has no successor takes a backlog with it, and only at once: by a later attempt, the
+ * operator may have come to rely on it. */
+void cleanups_end_exchange_link(struct runner *r, const struct worker *w, uint64_t nodes)
+{
+    struct exchange_link *l = worker_exchange_link(w);
+    const struct federated *f = exchange_link_federated(l);
+    size_t uri_index;
+    struct slice queue = exchange_link_used_queue(l, &uri_index);
+    if (!upstream_cleans_up(&f->upstream)) return;
+    if (!queue.size) {
+        if (!plan_find(&r->dynamic, worker_item(w)))
+            note_federation(r, worker_item(w), true, queue,
+                            "the link has not reached its upstream since it was started; delete any queue that it has there");
+        return;
+    }
+    bool is_deleted = nodes && !former_links_has_successor(&r->dynamic, f) && look_is_deleted(r, worker_item(w));
+    if (is_deleted && exchange_link_clean_up(l)) return;
+    former_links_add(&r->former_links, &r->dynamic, f, worker_item(w)->text, queue, uri_index);
+    r->plans_stale = true;
+}
+
+static void store_former_links(struct runner *r)
+{
+    json_t *unstored = r->former_links.unstored;
+    for (unsigned i = 0; i < FORMER_LINKS_PER_TURN && json_object_size(unstored); i++) {
+        const char *name = json_object_iter_key(json_object_iter(unstored));
+        char *text = json_dumps(json_object_get(unstored, name), JSON_COMPACT | JSON_SORT_KEYS);
+        bool stored = look_store(r, name, text);
+        free(text);
+        if (!stored) return;
+        json_object_del(unstored, name);
+    }
+}
+
+/* Updates the record of a task that has finished. Returns false if that must be tried again. */
+static bool record_result(struct runner *r, const struct plan_item *task)
+{
+    if (task->kind == PLAN_EXCHANGE_LINK) {
+        json_object_del(r->former_links.unstored, task->entry);
+        r->plans_stale = true;
+        return !r->former_links.may_store || look_store(r, task->entry, NULL);
+    }
+    char *value = sources_after_cleanup(&r->sources, task);
+    bool stored = look_store(r, task->entry, value);
+    free(value);
+    return stored;
+}
+
 void cleanups_note(void *self, const struct worker *w, bool bad, const char *state, const char *reason)
 {
     struct runner *r = self;
@@ -44,10 +103,12 @@ void cleanups_note(void *self, const struct worker *w, bool bad, const char *sta
     json_t *value = json_of(slice_str(task->text), NULL);
     struct slice queue = json_text(value, "queue");
     (void)state;
-    logger_printf(r->settings->logger, bad ? LOG_WARN : LOG_INFO, -1,
-                  "link shovel-cleanup vhost=\"%s\" name=\"%s\" queue=\"%.*s\" action=%s result=\"%s\"", task->vhost,
-                  task->name, (int)queue.size, (const char *)queue.data,
-                  sources_task_deletes(task) ? "delete" : "unbind", reason ? reason : "");
+    if (task->kind == PLAN_EXCHANGE_LINK) note_federation(r, task, bad, queue, reason ? reason : "");
+    else
+        logger_printf(r->settings->logger, bad ? LOG_WARN : LOG_INFO, -1,
+                      "link shovel-cleanup vhost=\"%s\" name=\"%s\" queue=\"%.*s\" action=%s result=\"%s\"", task->vhost,
+                      task->name, (int)queue.size, (const char *)queue.data,
+                      sources_task_deletes(task) ? "delete" : "unbind", reason ? reason : "");
     json_decref(value);
 }
 
@@ -65,14 +126,6 @@ static const struct worker *worker_of(const struct runner *r, const struct plan_
     return NULL;
 }
 
-/* Only a shovel that consumes shows whether its former address leads to the same queue. */
-static bool waits_for_consumer(const struct runner *r, const struct plan_item *task)
-{
-    if (!sources_task_follows_move(task)) return false;
-    const struct worker *w = worker_of(r, shovel_of(r, task));
-    return !w || shovel_bridge(worker_shovel(w))->subscription.state < SUBSCRIPTION_ACTIVE;
-}
-
 /* The old binding stays until the new one exists, so that a message that matches both is not missed. */
 static bool waits_for_new_binding(const struct runner *r, const struct plan_item *task)
 {
@@ -87,7 +140,7 @@ static bool is_due(const struct runner *r, const struct plan_item *task, uint64_
     if (task->hold || plan_owner(task, nodes & task->nodes) != r->settings->node) return false;
     for (size_t i = 0; i < r->cleanup_count; i++)
         if (worker_is(r->cleanups[i], task)) return false;
-    return !waits_for_new_binding(r, task) && !waits_for_consumer(r, task);
+    return !plan_is_shovel(task) || !waits_for_new_binding(r, task);
 }
 
 static void stop_finished_and_outdated(struct runner *r, uint64_t nodes)
@@ -98,13 +151,9 @@ static void stop_finished_and_outdated(struct runner *r, uint64_t nodes)
         const struct plan_item *task = plan_find(&r->cleanup_tasks, worker_item(w));
         bool goes_on =
             task && worker_is_unchanged(w, task) && plan_owner(task, nodes & task->nodes) == r->settings->node;
-        if (goes_on && worker_has_finished(w)) {
-            char *value = sources_after_cleanup(&r->sources, task);
-            goes_on = !look_store(r, task->entry, value);
-            free(value);
-        }
-        if (goes_on && !waits_for_consumer(r, task)) r->cleanups[kept++] = w;
-        else worker_close(w, false);
+        if (goes_on && worker_has_finished(w)) goes_on = !record_result(r, task);
+        if (goes_on) r->cleanups[kept++] = w;
+        else worker_close(w);
     }
     r->cleanup_count = kept;
 }
@@ -112,9 +161,10 @@ static void stop_finished_and_outdated(struct runner *r, uint64_t nodes)
 void cleanups_turn(struct runner *r, uint64_t nodes)
 {
     bool any = false;
+    if (nodes && r->former_links.may_store) store_former_links(r);
     stop_finished_and_outdated(r, nodes);
     for (size_t i = 0; i < r->cleanup_tasks.count; i++) any = any || is_due(r, &r->cleanup_tasks.items[i], nodes);
-    /* A node that is catching up can see the deletion of a shovel that has been created again since. */
+    /* A node that is catching up can see the deletion of a link that has been created again since. */
     if (!any || !look_catch_up(r)) return;
     for (size_t i = 0; i < r->cleanup_tasks.count; i++) {
         const struct plan_item *task = &r->cleanup_tasks.items[i];
@@ -122,10 +172,10 @@ void cleanups_turn(struct runner *r, uint64_t nodes)
         if (!is_due(r, task, nodes)) continue;
         struct worker *w = worker_open(task, &r->cleanup_host, &err);
         if (!w) { /* Its address is invalid, so nothing was declared there. */
+            json_object_del(r->former_links.unstored, task->entry);
             look_store(r, task->entry, NULL);
             continue;
         }
-        if (sources_task_follows_move(task)) worker_spare_source(w, worker_of(r, shovel_of(r, task)));
         r->cleanups = mem_grow(r->cleanups, &r->cleanup_capacity, r->cleanup_count + 1, sizeof *r->cleanups);
         r->cleanups[r->cleanup_count++] = w;
     }
@@ -133,7 +183,7 @@ void cleanups_turn(struct runner *r, uint64_t nodes)
 
 void cleanups_stop(struct runner *r)
 {
-    for (size_t i = 0; i < r->cleanup_count; i++) worker_close(r->cleanups[i], false);
+    for (size_t i = 0; i < r->cleanup_count; i++) worker_close(r->cleanups[i]);
     mem_free(r->cleanups);
     r->cleanups = NULL;
     r->cleanup_count = r->cleanup_capacity = 0;

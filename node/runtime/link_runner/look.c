@@ -72,9 +72,11 @@ static void make_plans(struct runner *r, const struct topology *t)
     sources_plan_cleanups(&r->sources, PLAN_SHOVEL, &r->dynamic, &r->cleanup_tasks);
     sources_plan_cleanups(&r->sources, PLAN_STATIC_SHOVEL, &r->fixed, &r->cleanup_tasks);
     static_shovels_spare(t, &r->cleanup_tasks);
+    former_links_plan_cleanups(&r->former_links, t, &r->dynamic, r->settings->node, &r->cleanup_tasks);
     mark_held_links(&r->cleanup_tasks, hold);
     if (r->remote_links != REMOTE_LINKS_OFF) release_abandoned(&r->cleanup_tasks);
     r->bindings_stale = r->sources_stale = true;
+    r->plans_stale = false;
 }
 
 static void see_around(struct shard *s, void *arg)
@@ -98,8 +100,8 @@ static void see_around(struct shard *s, void *arg)
                    !broker_topology_is_caught_up(shard_broker(s));
     if (r->is_refused) return;
     /* A promotion replaces the topology, and its versions with it. */
-    if (!was_refused && registry_version(t) == r->registry_version && topology_version(t) == r->topology_version)
-        return;
+    bool is_unchanged = registry_version(t) == r->registry_version && topology_version(t) == r->topology_version;
+    if (is_unchanged && !was_refused && !r->plans_stale) return;
     r->registry_version = registry_version(t);
     r->topology_version = topology_version(t);
     make_plans(r, t);
@@ -180,6 +182,8 @@ static void see_marker(struct shard *s, void *arg)
 bool look_catch_up(struct runner *r)
 {
     struct marker m = {0};
+    /* A cluster without an ID has no internal state. Its only cleanups follow from what this node has seen itself. */
+    if (!*r->cluster.id) return usable_nodes(r) != 0;
     snprintf(m.name, sizeof m.name, INTERNAL_STATE_PREFIX "link-marker.%u", r->settings->node);
     snprintf(m.value, sizeof m.value, "%llu", (unsigned long long)loop_now_ms(r->worker_host.loop));
     if (look_store(r, m.name, m.value)) shard_call_any(node_shard(r->node, 0), see_marker, &m);
@@ -212,6 +216,7 @@ bool look_is_deleted(struct runner *r, const struct plan_item *link)
 struct collected {
     struct buf name; /* vhost, zero, exchange */
     struct buf items;
+    size_t links; /* of the exchange, on all nodes */
 };
 
 struct collection {
@@ -261,10 +266,25 @@ static void name_exchanges(struct collection *c)
     }
 }
 
+static void count_links(struct collection *c)
+{
+    const struct plan *p = &c->runner->dynamic;
+    struct buf name = {0};
+    for (size_t i = 0; i < p->count; i++) {
+        if (p->items[i].kind != PLAN_EXCHANGE_LINK) continue;
+        put_exchange_name(&name, slice_str(p->items[i].vhost), slice_str(p->items[i].name));
+        struct collected *of = map_str_get(&c->exchanges, buf_slice(&name));
+        if (of) of->links++;
+    }
+    buf_close(&name);
+}
+
 static void tell_bindings(struct worker *w, const struct collected *from)
 {
     struct exchange_link *l = worker_exchange_link(w);
     struct reader r = reader_of(buf_slice(&from->items));
+    worker_turn(w);
+    exchange_link_set_siblings(l, from->links ? from->links - 1 : 0);
     exchange_link_bindings_begin(l);
     while (reader_left(&r)) {
         struct slice key = reader_bytes(&r, reader_be16(&r));
@@ -284,6 +304,7 @@ void look_for_bindings(struct runner *r)
     if (!r->bindings_stale) return;
     r->bindings_stale = false;
     name_exchanges(&c);
+    count_links(&c);
     if (c.exchanges.count) shard_call_any(node_shard(r->node, 0), collect, &c);
     for (size_t i = 0; i < r->worker_count; i++) {
         const struct plan_item *item = worker_item(r->workers[i]);

@@ -4,7 +4,6 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
-#include "node/sites/links/federation/federated.h"
 #include "node/sites/links/federation/find.h"
 #include "node/sites/links/shovel/definition.h"
 #include "router/registry.h"
@@ -97,34 +96,6 @@ bool plan_same(const struct plan_item *a, const struct plan_item *b)
 {
     return a->kind == b->kind && !strcmp(a->name, b->name) && !strcmp(a->vhost, b->vhost) &&
            !strcmp(a->upstream, b->upstream) && !strcmp(a->entry, b->entry);
-}
-
-static bool has_related_link(const struct plan *p, const struct plan_item *link,
-                             bool (*are_related)(const struct federated *a, const struct federated *b))
-{
-    struct federated old, planned;
-    struct err err;
-    if (link->kind != PLAN_EXCHANGE_LINK || federated_read(&old, link->text, &err)) return false;
-    bool needed = false;
-    for (size_t i = 0; i < p->count && !needed; i++) {
-        const struct plan_item *item = &p->items[i];
-        if (item->kind != link->kind || strcmp(item->name, link->name) != 0) continue;
-        if (federated_read(&planned, item->text, &err)) continue;
-        needed = are_related(&old, &planned);
-        federated_close(&planned);
-    }
-    federated_close(&old);
-    return needed;
-}
-
-bool plan_needs_upstream_queue(const struct plan *p, const struct plan_item *link)
-{
-    return has_related_link(p, link, federated_may_share_queue);
-}
-
-bool plan_may_need_backlog(const struct plan *p, const struct plan_item *link)
-{
-    return has_related_link(p, link, federated_link_same_exchanges);
 }
 
 uint64_t plan_item_hash(const struct plan_item *item)

@@ -22,7 +22,7 @@ struct plan_item {
     char *progress;  /* of a shovel, as it was saved (router/shovel_progress.h); NULL: nothing was */
     uint64_t nodes;  /* that can run it, a bit each */
     const char *hold; /* A static text that says why it must not connect (restored_links.h), or NULL. */
-    bool is_cleanup; /* It is no shovel, but a task that removes what one has left behind (sources.h). */
+    bool is_cleanup; /* It is no link, but a task that removes what one has left behind (sources.h, former_links.h). */
 };
 
 struct plan {
@@ -44,12 +44,6 @@ bool plan_is_shovel(const struct plan_item *item);
 void plan_read_topology(struct plan *p, const struct topology *t, const char *cluster_name);
 /* The same kind and names; the text may differ. */
 bool plan_same(const struct plan_item *a, const struct plan_item *b);
-/* Says whether a link of the plan may use the upstream queue of `link`, which has ended. That is so when an upstream or
- * the entry of a set was only renamed or rewritten. */
-bool plan_needs_upstream_queue(const struct plan *p, const struct plan_item *link);
-/* Says whether a link of the plan would use that queue if its addresses led to the same broker, as those of a load
- * balancer can. */
-bool plan_may_need_backlog(const struct plan *p, const struct plan_item *link);
 /* A hash of what plan_same() compares: the same on every node and after every restart. It is a part of the
  * names of queues at other brokers, and must never change. */
 uint64_t plan_item_hash(const struct plan_item *item);

@@ -185,11 +185,8 @@ static void stop_others(struct runner *r, uint64_t nodes)
         }
         on_note(r, w, false, "stopped", NULL);
         r->queue_watch_stale = r->queue_watch_stale || worker_queue_link(w);
-        bool leaves_queue = nodes && worker_exchange_link(w) && !plan_needs_upstream_queue(&r->dynamic, worker_item(w));
-        bool is_deleted = leaves_queue && !plan_may_need_backlog(&r->dynamic, worker_item(w)) &&
-                          look_is_deleted(r, worker_item(w));
-        if (leaves_queue && !is_deleted) exchange_link_unbind(worker_exchange_link(w));
-        worker_close(w, is_deleted);
+        if (!item && worker_exchange_link(w)) cleanups_end_exchange_link(r, w, nodes);
+        worker_close(w);
     }
     r->worker_count = kept;
     migrations_stop_others(r, nodes);
@@ -221,8 +218,8 @@ static void publish_status(struct runner *r)
 {
     struct buf all = {0};
     buf_put_u8(&all, '[');
-    for (size_t i = 0; i < r->worker_count; i++) {
-        json_t *one = worker_status(r->workers[i]);
+    for (size_t i = 0; i < r->worker_count + r->cleanup_count; i++) {
+        json_t *one = worker_status(i < r->worker_count ? r->workers[i] : r->cleanups[i - r->worker_count]);
         json_object_set_new(one, "node", json_string(r->settings->name));
         char *text = json_dumps(one, JSON_COMPACT);
         if (text) buf_printf(&all, "%s%s", all.size > 1 ? "," : "", text);
@@ -405,7 +402,7 @@ static void close_all(void *arg)
     progress_stop(r);
     loop_timer_close(r->save_timer, NULL, NULL);
     loop_timer_close(r->timer, NULL, NULL);
-    for (size_t i = 0; i < r->worker_count; i++) worker_close(r->workers[i], false);
+    for (size_t i = 0; i < r->worker_count; i++) worker_close(r->workers[i]);
     r->worker_count = 0;
     migrations_close(r);
     cleanups_stop(r);
@@ -422,6 +419,7 @@ void runner_close(struct runner *r)
     plan_close(&r->restarts);
     plan_close(&r->cleanup_tasks);
     sources_close(&r->sources);
+    former_links_close(&r->former_links);
     pthread_mutex_destroy(&r->lock);
     buf_close(&r->status);
     mem_free(r->workers);

@@ -32,7 +32,7 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
 void runner_drain(struct runner *r);
 void runner_close(struct runner *r);
 
-/* A JSON array with the state of each link that this node runs. */
+/* A JSON array with the state of each link and each cleanup that this node runs (worker_status()). */
 void runner_status_any(struct runner *r, struct buf *json);
 /* Restarts a link if this node runs it. `kind`: "shovel", or "federation": then with its upstream, else "". */
 void runner_restart_any(struct runner *r, const char *kind, const char *vhost, const char *name, const char *upstream);

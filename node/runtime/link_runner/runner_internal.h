@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 
+#include "node/runtime/link_runner/former_links.h"
 #include "node/runtime/link_runner/migrations.h"
 #include "node/runtime/link_runner/runner.h"
 #include "node/runtime/link_runner/sources.h"
@@ -45,6 +46,8 @@ struct runner {
     bool statics_listed; /* The topology lists this node's static shovels as they are. */
     struct sources sources;
     bool sources_stale; /* A shovel that runs here may lack its records. */
+    struct former_links former_links;
+    bool plans_stale; /* They must be made again although the topology is unchanged. */
     struct plan cleanup_tasks;
     struct worker_host cleanup_host;
     struct worker **cleanups;
@@ -102,6 +105,8 @@ void progress_stop(struct runner *r); /* Abandons the unanswered saves. */
 /* cleanups.c */
 void cleanups_record_sources(struct runner *r,
                              uint64_t nodes); /* Call right after starting links, before they connect. */
+/* Call before closing an exchange link that has been changed or is no longer planned. */
+void cleanups_end_exchange_link(struct runner *r, const struct worker *w, uint64_t nodes);
 void cleanups_turn(struct runner *r, uint64_t nodes);
 void cleanups_note(void *self, const struct worker *w, bool bad, const char *state, const char *reason);
 void cleanups_stop(struct runner *r);

@@ -91,6 +91,16 @@ void sources_name_queues(struct plan *p, const char *cluster_id)
     }
 }
 
+/* Returns a new list. */
+static json_t *source_uris(const struct plan_item *shovel)
+{
+    json_t *definition = json_of(slice_str(shovel->text), NULL);
+    json_t *uri = json_object_get(definition, "src-uri");
+    json_t *uris = json_is_array(uri) ? json_incref(uri) : json_pack("[O]", uri);
+    json_decref(definition);
+    return uris;
+}
+
 static bool name_record(const struct sources *s, const json_t *record, char name[static RECORD_NAME_SIZE])
 {
     char *text = text_of(record);
@@ -114,18 +124,18 @@ static void add_if_missing(const struct sources *s, const json_t *record, json_t
 static void add_records_of_queue(const struct sources *s, const struct plan_item *shovel, const char *queue,
                                  const json_t *bindings, json_t *missing)
 {
-    json_t *definition = json_of(slice_str(shovel->text), NULL), *uris = json_object_get(definition, "src-uri");
-    for (size_t i = 0; i < (json_is_array(uris) ? json_array_size(uris) : 1); i++) {
+    json_t *uris = source_uris(shovel);
+    for (size_t i = 0; i < json_array_size(uris); i++) {
         for (size_t b = 0; b < json_array_size(bindings); b++) {
             json_t *record =
                 json_pack("{sbsssssssO}", "static", shovel->kind == PLAN_STATIC_SHOVEL, "vhost", shovel->vhost, "name",
-                          shovel->name, "queue", queue, "uri", json_is_array(uris) ? json_array_get(uris, i) : uris);
+                          shovel->name, "queue", queue, "uri", json_array_get(uris, i));
             json_object_update(record, json_array_get(bindings, b));
             add_if_missing(s, record, missing);
             json_decref(record);
         }
     }
-    json_decref(definition);
+    json_decref(uris);
 }
 
 json_t *sources_missing(const struct sources *s, const struct plan_item *shovel)
@@ -191,7 +201,7 @@ static bool has_address(const struct shovel_definition *d, const json_t *record)
     bool found = false;
     if (client_uri_parse(json_text(record, "uri"), &old, &err)) return false;
     for (const struct client_uri *uri = d->src_uris.uris; uri < d->src_uris.uris + d->src_uris.count; uri++)
-        found = found || (uri->port == old.port && !strcmp(uri->host, old.host) && !strcmp(uri->vhost, old.vhost));
+        found = found || client_uri_has_same_address(uri, &old);
     client_uri_close(&old);
     return found;
 }
@@ -240,7 +250,7 @@ void sources_plan_cleanups(const struct sources *s, enum plan_kind kind, const s
         enum binding_state state = shovel ? binding_state_of(record, shovel) : BINDING_OUTDATED;
         if (state == BINDING_NEEDED) continue;
         json_t *task = shovel ? json_deep_copy(record) : without_binding(record);
-        if (state == BINDING_MOVED) json_object_set_new(task, "moved", json_true());
+        if (state == BINDING_MOVED) json_object_set_new(task, "needed_at", source_uris(shovel));
         char *text = text_of(task);
         struct plan_item *item = plan_add(tasks, kind, json_text(record, "vhost"), json_text(record, "name"),
                                           slice_str(""), slice_str(text), 0);
@@ -263,11 +273,6 @@ static bool task_has(const struct plan_item *task, const char *key)
 bool sources_task_deletes(const struct plan_item *task)
 {
     return !task_has(task, "exchange");
-}
-
-bool sources_task_follows_move(const struct plan_item *task)
-{
-    return task_has(task, "moved");
 }
 
 bool sources_task_is_abandoned(const struct plan_item *task)

@@ -3,7 +3,7 @@
  * A shovel's queue outlives the shovel's worker, so the node that runs the shovel when it is deleted, if there is one,
  * cannot be relied on to delete the queue. Each source address and binding of a shovel is therefore recorded as internal
  * state before it is used. A record that no definition accounts for any more becomes a cleanup task
- * (node/sites/links/shovel/cleanup.h), and is removed when that has finished.
+ * (node/sites/links/bridge/cleanup.h), and is removed when that has finished.
  *
  * Pure. Read on a shard's thread, and used on the runner's. Lifetime: a zeroed struct .. sources_close(). */
 #ifndef WARREN_NODE_LINKS_RUNNER_SOURCES_H
@@ -42,9 +42,6 @@ void sources_plan_cleanups(const struct sources *s, enum plan_kind kind, const s
 
 /* Says whether a task deletes the queue. If not, it removes a binding. */
 bool sources_task_deletes(const struct plan_item *task);
-
-/* Says whether a task removes a binding only because the shovel has another address now. */
-bool sources_task_follows_move(const struct plan_item *task);
 
 /* Says whether a task deletes a queue that the cluster had declared before a restore or a promotion changed its ID. */
 bool sources_task_is_abandoned(const struct plan_item *task);

@@ -120,7 +120,7 @@ void worker_turn(struct worker *w)
         w->again = false;
         if (w->host->budget) relay_charge(&w->bridge->relay, w->host->budget);
         if (w->shovel) shovel_turn(w->shovel, now_ms);
-        else if (w->cleanup) shovel_cleanup_turn(w->cleanup, now_ms);
+        else if (w->cleanup) cleanup_turn(w->cleanup, now_ms);
         else if (w->exchange_link) exchange_link_turn(w->exchange_link, now_ms);
         else queue_link_turn(w->queue_link, now_ms);
         for (int side = 0; side < BRIDGE_SIDES; side++)
@@ -178,14 +178,14 @@ static int open_federation(struct worker *w, const struct plan_item *item, struc
     return 0;
 }
 
-/* A cleanup has no owner. It needs the node's permissions, because the shovel's owner may have been deleted too. */
+/* A cleanup has no owner. It needs the node's permissions, because the link's owner may have been deleted too. */
 static int open_cleanup(struct worker *w, const struct plan_item *item, struct err *err)
 {
     json_t *task = json_of(slice_str(item->text), NULL);
-    w->cleanup = shovel_cleanup_create(task, &bridge_host, w, loop_now_ms(w->host->loop), err);
+    w->cleanup = cleanup_create(task, &bridge_host, w, loop_now_ms(w->host->loop), err);
     json_decref(task);
     if (!w->cleanup) return ERR_INVALID;
-    w->bridge = shovel_cleanup_bridge(w->cleanup);
+    w->bridge = cleanup_bridge(w->cleanup);
     return 0;
 }
 
@@ -242,12 +242,10 @@ bool worker_drain(struct worker *w, uint64_t timeout_ms)
     uint64_t now_ms = loop_now_ms(w->host->loop);
     if (!w->drain_until_ms || w->drain_until_ms > now_ms + timeout_ms) w->drain_until_ms = now_ms + timeout_ms;
     bridge_drain(w->bridge);
-    bool is_consuming = w->exchange_link && !exchange_link_stop_consuming(w->exchange_link);
     worker_turn(w);
     enum shovel_save_need need = w->shovel ? shovel_save_need(w->shovel, now_ms) : SHOVEL_SAVE_NOTHING;
     if (need == SHOVEL_SAVE_PENDING) return false; /* The messages that it counts have to be acknowledged. */
-    return (!is_consuming && bridge_is_drained(w->bridge) && need == SHOVEL_SAVE_NOTHING) ||
-           now_ms >= w->drain_until_ms;
+    return (bridge_is_drained(w->bridge) && need == SHOVEL_SAVE_NOTHING) || now_ms >= w->drain_until_ms;
 }
 
 bool worker_is_draining(const struct worker *w)
@@ -260,16 +258,10 @@ struct shovel *worker_shovel(const struct worker *w)
     return w->shovel;
 }
 
-void worker_spare_source(struct worker *cleanup, const struct worker *shovel)
+void worker_close(struct worker *w)
 {
-    shovel_cleanup_spare(cleanup->cleanup, bridge_source_identity(shovel->bridge));
-}
-
-void worker_close(struct worker *w, bool gone)
-{
-    if (w->exchange_link && gone) exchange_link_clean_up(w->exchange_link);
     if (w->shovel) shovel_destroy(w->shovel);
-    else if (w->cleanup) shovel_cleanup_destroy(w->cleanup);
+    else if (w->cleanup) cleanup_destroy(w->cleanup);
     else if (w->exchange_link) exchange_link_destroy(w->exchange_link);
     else queue_link_destroy(w->queue_link);
     loop_timer_close(w->timer, NULL, NULL);
@@ -307,7 +299,7 @@ bool worker_is_unchanged(const struct worker *w, const struct plan_item *item)
 
 bool worker_is_done(const struct worker *w)
 {
-    return w->cleanup ? shovel_cleanup_succeeded(w->cleanup) : w->shovel && shovel_is_done(w->shovel);
+    return w->cleanup ? cleanup_succeeded(w->cleanup) : w->shovel && shovel_is_done(w->shovel);
 }
 
 bool worker_has_finished(const struct worker *w)

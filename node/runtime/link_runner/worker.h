@@ -45,8 +45,7 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
  * message, or a call's timeout has passed. It is false in any case while a shovel's progress is being saved. */
 bool worker_drain(struct worker *w, uint64_t timeout_ms);
 bool worker_is_draining(const struct worker *w);
-/* `gone`: there is no such link any more, so what it made elsewhere may go. */
-void worker_close(struct worker *w, bool gone);
+void worker_close(struct worker *w);
 
 bool worker_is(const struct worker *w, const struct plan_item *item);           /* same kind and names */
 bool worker_is_unchanged(const struct worker *w, const struct plan_item *item); /* and the same text */
@@ -54,8 +53,6 @@ const struct plan_item *worker_item(const struct worker *w);
 bool worker_is_done(const struct worker *w);          /* delete-after came true, or a cleanup has succeeded */
 bool worker_has_finished(const struct worker *w);     /* It does nothing more, with or without success. */
 struct shovel *worker_shovel(const struct worker *w); /* NULL: it is none */
-/* Tells a cleanup from which source its shovel consumes at present (shovel_cleanup_spare()). */
-void worker_spare_source(struct worker *cleanup, const struct worker *shovel);
 /* --- federation --- */
 /* Exchange links: all bindings of the exchange (exchange_link.h). */
 struct exchange_link *worker_exchange_link(const struct worker *w); /* NULL: it is none */
@@ -74,6 +71,7 @@ const char *worker_owner(const struct worker *w); /* "": the link has none */
 const struct bridge_end *worker_source(const struct worker *w);
 struct worker_permissions *worker_permissions(struct worker *w);
 
-json_t *worker_status(const struct worker *w); /* a new object, in the shape of RabbitMQ's API */
+/* Returns a new object. A link's has the shape of RabbitMQ's API, and only a cleanup's has the member "cleanup". */
+json_t *worker_status(const struct worker *w);
 
 #endif

@@ -3,13 +3,13 @@
 #define WARREN_NODE_LINKS_RUNNER_WORKER_INTERNAL_H
 
 #include "node/runtime/link_runner/worker.h"
-#include "node/sites/links/shovel/cleanup.h"
+#include "node/sites/links/bridge/cleanup.h"
 
 struct worker {
     const struct worker_host *host;
     struct plan plan;      /* one item: ours */
     struct shovel *shovel; /* one of the four */
-    struct shovel_cleanup *cleanup;
+    struct cleanup *cleanup;
     struct exchange_link *exchange_link;
     struct queue_link *queue_link;
     struct bridge *bridge;

@@ -139,8 +139,27 @@ static void federation_status(json_t *o, const struct worker *w)
         json_object_set_new(o, "bindings", json_integer((json_int_t)exchange_link_binding_count(w->exchange_link)));
 }
 
+static json_t *cleanup_status(const struct worker *w)
+{
+    const struct plan_item *item = worker_item(w);
+    json_t *task = json_of(slice_str(item->text), NULL);
+    json_t *o = json_object();
+    uint32_t messages;
+    set_text(o, "cleanup", plan_kind_word(item));
+    if (item->kind != PLAN_STATIC_SHOVEL) set_text(o, "vhost", item->vhost);
+    set_text(o, "name", item->name);
+    if (*item->upstream) set_text(o, "upstream", item->upstream);
+    set_uri(o, "uri", bridge_uri(w->bridge, BRIDGE_SOURCE));
+    json_object_set(o, "queue", json_object_get(task, "queue"));
+    json_object_set_new(o, "messages", cleanup_messages(w->cleanup, &messages) ? json_integer(messages) : json_null());
+    set_text(o, "reason", w->bridge->reason);
+    json_decref(task);
+    return o;
+}
+
 json_t *worker_status(const struct worker *w)
 {
+    if (w->cleanup) return cleanup_status(w);
     const struct bridge *l = w->bridge;
     uint64_t now_ms = loop_now_ms(w->host->loop);
     json_t *o = json_object();

@@ -105,14 +105,22 @@ static json_t *address_of(const struct place *p, int key)
                                 : json_sprintf("/queues/%s", p->name);
 }
 
+/* Gives a list of URIs other addresses of the same nodes. */
+static void use_alias(json_t *uris, unsigned alias)
+{
+    static const char network[] = "@127.0.";
+    for (size_t i = 0; i < json_array_size(uris); i++) {
+        const char *uri = json_string_value(json_array_get(uris, i)), *at = strstr(uri, network);
+        json_array_set_new(uris, i, json_sprintf("%.*s@127.%u.%s", (int)(at - uri), uri, alias, at + strlen(network)));
+    }
+}
+
 static void divert_shovel(json_t *value, const struct scenario *s, const struct edge *r)
 {
     const struct place *from = &s->places[r->from];
     if (place_is_exchange(from)) {
-        struct buf uri = {0};
-        application_put_uri(&uri, (struct address){(uint8_t)from->site, 1}, r->heartbeat_s);
-        json_object_set_new(value, "src-uri", json_stringn((const char *)uri.data, uri.size));
-        buf_close(&uri);
+        json_object_set_new(value, "src-uri", definitions_uris(s, from->site, r->heartbeat_s));
+        use_alias(json_object_get(value, "src-uri"), 1);
     } else if (r->from_amqp10) {
         set_text(value, "src-address", "/queues/typo");
     } else {
@@ -176,6 +184,13 @@ void definitions_link_name(const struct scenario *s, unsigned edge, char name[st
     snprintf(name, DEFINITION_NAME_SIZE, "link%u", defining_edge(s, edge));
 }
 
+void definitions_upstream_name(const struct scenario *s, unsigned edge, unsigned replacements,
+                               char name[static DEFINITION_NAME_SIZE])
+{
+    if (replacements) snprintf(name, DEFINITION_NAME_SIZE, "link%u-%u", edge, replacements);
+    else definitions_link_name(s, edge, name);
+}
+
 static json_t *set_value(const struct scenario *s, const struct edge *first, const char *upstream)
 {
     json_t *set = json_array();
@@ -206,10 +221,21 @@ unsigned definitions_of_link(const struct scenario *s, unsigned edge, struct lin
 
     json_t *upstream = common_keys(r, changes);
     json_object_set_new(upstream, "uri", uris_of(s, r, s->places[r->from].site));
-    define(&out[count++], "federation-upstream", name, upstream);
+    use_alias(json_object_get(upstream, "uri"), changes.replacements);
+    char upstream_name[DEFINITION_NAME_SIZE];
+    definitions_upstream_name(s, edge, changes.replacements, upstream_name);
+    define(&out[count++], "federation-upstream", upstream_name, upstream);
+    if (changes.replacements && !changes.is_replacing) {
+        out[count] = (struct definition){.component = "federation-upstream"};
+        definitions_upstream_name(s, edge, changes.replacements - 1, out[count++].name);
+    }
     if (r->is_in_set) define(&out[count++], "federation-upstream-set", name, set_value(s, r, name));
     const char *key = r->is_in_set ? "federation-upstream-set" : "federation-upstream";
-    json_t *policy = policy_value(&s->places[r->to], key, name);
+    if (changes.is_replacing && changes.overlaps) {
+        key = "federation-upstream-pattern";
+        snprintf(upstream_name, sizeof upstream_name, "^link%u(-|$)", edge);
+    }
+    json_t *policy = policy_value(&s->places[r->to], key, upstream_name);
     bool is_mistyped = changes.is_diverted && changes.mistake != POLICY_OUTRANKED;
     if (is_mistyped && changes.mistake == POLICY_WRONG_PATTERN) set_text(policy, "pattern", "^typo$");
     else if (is_mistyped) set_text(json_object_get(policy, "definition"), key, "typo");

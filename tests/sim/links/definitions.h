@@ -5,7 +5,7 @@
 #include "router/registry.h"
 #include "tests/sim/links/application.h"
 
-enum { DEFINITION_NAME_SIZE = 16, DEFINITIONS_PER_LINK = 4 };
+enum { DEFINITION_NAME_SIZE = 32, DEFINITIONS_PER_LINK = 5 };
 
 /* Declares the queues, streams, exchanges and bindings of the application's site. */
 void definitions_declare(struct application *a);
@@ -23,6 +23,10 @@ struct link_changes {
     bool is_diverted, was_diverted;
     enum policy_mistake mistake;
     bool starts_next; /* A shovel from a stream relies on its saved offset. */
+    /* The upstream of a federated exchange is replaced by one with another name and other addresses of the same site.
+     * While it `is_replacing`, both are defined, and with `overlaps` both have a link. */
+    unsigned replacements;
+    bool is_replacing, overlaps;
     unsigned edits; /* each changes its prefetch count */
 };
 
@@ -30,7 +34,7 @@ struct link_changes {
 struct definition {
     const char *component; /* NULL: a policy */
     char name[DEFINITION_NAME_SIZE];
-    struct buf value; /* canonical JSON; the caller closes it */
+    struct buf value; /* canonical JSON, which the caller closes; empty: the parameter is to be cleared */
 };
 
 /* Fills `out` with what defines a link, in the order in which to set it. Returns how many definitions these are: none
@@ -39,7 +43,10 @@ unsigned definitions_of_link(const struct scenario *s, unsigned edge, struct lin
                              struct definition out[static DEFINITIONS_PER_LINK]);
 /* The policy for the site's queues that refuse large messages. */
 void definitions_of_size_limit(const struct scenario *s, unsigned site, struct definition *out);
-/* The name of the shovel, or of the federation link's upstream. */
+/* The name of an upstream after so many replacements. */
+void definitions_upstream_name(const struct scenario *s, unsigned edge, unsigned replacements,
+                               char name[static DEFINITION_NAME_SIZE]);
+/* The name of the shovel, or of the federation link's first upstream. */
 void definitions_link_name(const struct scenario *s, unsigned edge, char name[static DEFINITION_NAME_SIZE]);
 
 #endif

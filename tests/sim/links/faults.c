@@ -85,7 +85,7 @@ static void restart_link(struct run *r, unsigned index)
 {
     const struct edge *edge = &r->scenario.edges[index];
     char name[DEFINITION_NAME_SIZE];
-    definitions_link_name(&r->scenario, index, name);
+    definitions_upstream_name(&r->scenario, index, site_operator_replacements(r->sites[edge->site].operator, index), name);
     if (edge->kind == EDGE_SHOVEL) hosts_restart_link(&r->sites[edge->site], "shovel", name, "");
     else hosts_restart_link(&r->sites[edge->site], "federation", r->scenario.places[edge->to].name, name);
 }
@@ -101,7 +101,11 @@ static void edit_link(struct run *r, struct site_operator *o, unsigned index)
 {
     const struct edge *edge = &r->scenario.edges[index];
     bool may_be_outranked = place_is_exchange(&r->scenario.places[edge->from]) && applies_to(r, LINK_REMOVAL, edge);
-    if ((edge->kind == EDGE_SHOVEL || may_be_outranked) && random_percent(&r->random, 60))
+    bool may_be_replaced =
+        edge->kind == EDGE_FEDERATION && place_is_exchange(&r->scenario.places[edge->from]) && !edge->is_in_set;
+    if (may_be_replaced && random_percent(&r->random, 50))
+        site_operator_replace_upstream(o, index, random_percent(&r->random, 60), run_soon_ms(r, 4000));
+    else if ((edge->kind == EDGE_SHOVEL || may_be_outranked) && random_percent(&r->random, 60))
         site_operator_divert(o, index, run_soon_ms(r, 2000) + 2000);
     else site_operator_edit(o, index);
 }

@@ -133,7 +133,7 @@ static struct way find_way(const struct model *m, struct position at, int goal)
         way.reorders |= rest.reorders || (r->to_amqp10 && may_refuse(m, r->to));
         way.is_weak |= exception_if("amqp10-destination", r->to_amqp10);
         way.forks |= rest.forks;
-        way.is_shared |= rest.is_shared;
+        way.is_shared |= rest.is_shared || m->had_two_links[r - m->scenario->edges];
     }
     if (exits > 1 && place_is_exchange(p)) way.forks = true;
     else if (exits > 1) way.is_shared = true;

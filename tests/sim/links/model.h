@@ -40,6 +40,7 @@ struct model {
     struct times disturbances;           /* a fault was in force, or a connection ended */
     struct times disconnects[SITES_MAX]; /* a connection to this site ended */
     uint64_t reconnected_ms[PLACES_MAX]; /* when its consumer first had to subscribe again; 0: never */
+    bool had_two_links[EDGES_MAX];       /* Its upstream was replaced, so two consumers may have shared its queue. */
     bool had_faults;                     /* other than pauses and edits */
     char finding[FINDING_SIZE];
     const struct tracked *subject, *other; /* of the finding; may be NULL */

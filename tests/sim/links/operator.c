@@ -22,6 +22,7 @@ struct site_operator {
     /* The change of the registry that is under way. */
     const struct sim_node *asked; /* NULL: none */
     int asked_edge;               /* or one of the two values above */
+    bool asked_to_clear;
     uint64_t next_ms;
     /* AMQP requests. */
     struct application application;
@@ -109,7 +110,7 @@ static void on_changed(void *arg, const struct broker_changed *changed)
     struct site_operator *o = arg;
     if (changed->reply_code == 400) run_fail(o->run, "a definition was refused: %s", changed->text);
     o->asked = NULL;
-    bool was_absent = changed->reply_code == 404 && (o->asked_edge < 0 || o->links[o->asked_edge].changes.is_removed);
+    bool was_absent = changed->reply_code == 404 && (o->asked_edge < 0 || o->asked_to_clear);
     if (changed->reply_code && !was_absent) o->next_ms = run_soon_ms(o->run, RETRY_MS);
     else if (o->asked_edge == ASKED_VHOST) o->has_vhost = true;
     else if (o->asked_edge == ASKED_SIZE_LIMIT) o->has_size_limit = !o->has_size_limit;
@@ -146,9 +147,10 @@ static void set_link(struct site_operator *o, unsigned edge)
         struct topology_command command =
             d->component ? registry_set_command(REGISTRY_PARAMETER, vhost, slice_str(d->component), name, value)
                          : registry_set_command(REGISTRY_POLICY, vhost, name, (struct slice){0}, value);
-        if (link->changes.is_removed)
+        o->asked_to_clear = link->changes.is_removed || !value.size;
+        if (o->asked_to_clear)
             command = registry_clear_command(REGISTRY_PARAMETER, vhost, slice_str(d->component), name);
-        site_trace(o->site, "the operator %s %s %s: %.*s", link->changes.is_removed ? "clears" : "sets",
+        site_trace(o->site, "the operator %s %s %s: %.*s", o->asked_to_clear ? "clears" : "sets",
                    d->component ? d->component : "policy", d->name, (int)value.size, value.data);
         ask(o, (int)edge, &command);
     }
@@ -191,6 +193,7 @@ static void change_registry(struct site_operator *o)
         struct link_state *link = &o->links[edge];
         if (!link->is_stale && site_operator_is_changing(o, edge) && o->run->now_ms >= link->resume_ms) {
             link->changes.is_paused = link->changes.is_removed = link->changes.is_diverted = false;
+            link->changes.is_replacing = false;
             mark_stale(link);
         }
         if (link->is_stale) set_link(o, edge);
@@ -200,7 +203,7 @@ static void change_registry(struct site_operator *o)
 bool site_operator_is_changing(const struct site_operator *o, unsigned edge)
 {
     return o->links[edge].is_stale || o->links[edge].changes.is_paused || o->links[edge].changes.is_removed ||
-           o->links[edge].changes.is_diverted;
+           o->links[edge].changes.is_diverted || o->links[edge].changes.is_replacing;
 }
 
 void site_operator_pause(struct site_operator *o, unsigned edge, uint64_t until_ms)
@@ -248,6 +251,24 @@ void site_operator_divert(struct site_operator *o, unsigned edge, uint64_t until
     else link->changes.starts_next |= has_saved_offset(o, edge);
     link->resume_ms = until_ms;
     mark_stale(link);
+}
+
+/* The publishers continue, and all their confirmed messages stay owed. */
+void site_operator_replace_upstream(struct site_operator *o, unsigned edge, bool overlaps, uint64_t until_ms)
+{
+    struct link_state *link = &o->links[edge];
+    if (site_operator_is_changing(o, edge)) return;
+    link->changes.replacements++;
+    link->changes.is_replacing = true;
+    link->changes.overlaps = overlaps;
+    link->resume_ms = until_ms;
+    o->run->model.had_two_links[edge] = true;
+    mark_stale(link);
+}
+
+unsigned site_operator_replacements(const struct site_operator *o, unsigned edge)
+{
+    return o->links[edge].changes.replacements;
 }
 
 void site_operator_edit(struct site_operator *o, unsigned edge)

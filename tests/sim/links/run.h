@@ -123,6 +123,9 @@ bool site_operator_is_changing(const struct site_operator *o, unsigned edge); /*
 void site_operator_pause(struct site_operator *o, unsigned edge, uint64_t until_ms);
 void site_operator_remove(struct site_operator *o, unsigned edge, uint64_t until_ms);
 void site_operator_divert(struct site_operator *o, unsigned edge, uint64_t until_ms); /* See struct link_changes. */
+/* Defines a new upstream for a federated exchange, and deletes the old one at `until_ms`. See struct link_changes. */
+void site_operator_replace_upstream(struct site_operator *o, unsigned edge, bool overlaps, uint64_t until_ms);
+unsigned site_operator_replacements(const struct site_operator *o, unsigned edge);
 void site_operator_edit(struct site_operator *o, unsigned edge);
 void site_operator_change_binding(struct site_operator *o, unsigned edge);
 void site_operator_recreate(struct site_operator *o, unsigned place);
@@ -134,7 +137,7 @@ void link_faults_restart_all(struct run *r);
 bool link_faults_are_over(const struct run *r);
 
 /* --- status.c --- */
-/* Returns NULL if each link is reported once, as running and without lag. Otherwise says what is wrong. */
+/* Returns NULL if each link is reported once, as running and without lag, and no cleanup is left. Otherwise says what is wrong. */
 const char *status_check(const struct run *r);
 void status_print(const struct run *r, FILE *out);
 

@@ -34,14 +34,29 @@ static bool has_counting_shovel(const struct site *site)
     return false;
 }
 
+/* All addresses of a link lead to one site, so no queue may be left over. A forced recovery can end an address. */
+static bool remove_cleanups(const struct scenario *s, json_t *links)
+{
+    bool is_stuck = false;
+    for (size_t i = json_array_size(links); i-- > 0;) {
+        if (!json_object_get(json_array_get(links, i), "cleanup")) continue;
+        json_array_remove(links, i);
+        is_stuck = true;
+    }
+    for (unsigned site = 0; site < s->site_count; site++) is_stuck &= !s->clusters[site].faults[FAULT_FORCED_RECOVERY];
+    return is_stuck;
+}
+
 static const char *check_site(const struct site *site)
 {
     if (has_counting_shovel(site)) return "a shovel does not delete itself";
     json_t *links = hosts_link_status(site);
+    bool has_cleanup = remove_cleanups(&site->run->scenario, links);
     bool may_lag = site->run->scenario.has_undeliverable && site->run->phase != RUN_COLLECT;
     size_t expected = count_links(&site->run->scenario, site->id);
     const char *problem = json_array_size(links) < expected   ? "a link runs on no node"
                           : json_array_size(links) > expected ? "a link runs twice, or after its deletion"
+                          : has_cleanup                       ? "the cleanup of a former link does not end"
                                                               : NULL;
     for (size_t i = 0; i < json_array_size(links) && !problem; i++) {
         const json_t *link = json_array_get(links, i);

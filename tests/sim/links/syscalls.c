@@ -46,7 +46,7 @@ int sim_socketpair(int domain, int type, int protocol, int fds[2])
     return 0;
 }
 
-/* The address of a node is 127.0.SITE.NODE. */
+/* The address of a node is 127.ALIAS.SITE.NODE, with any alias. */
 int sim_connect(int fd, const struct sockaddr *address, socklen_t size)
 {
     struct sockaddr_in to;

@@ -1,7 +1,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "base/hash.h"
 #include "base/u64.h"
 #include "node/formats/message/table.h"
 #include "node/sites/links/bridge/bridge_internal.h"
@@ -334,13 +333,4 @@ const char *bridge_state_name(const struct bridge *l)
 {
     static const char *const names[] = {"starting", "running", "flow", "terminated", "terminated"};
     return names[l->starts || l->state == BRIDGE_FINISHED ? l->state : BRIDGE_STARTING];
-}
-
-uint64_t bridge_source_identity(const struct bridge *l)
-{
-    struct slice properties = client_server_properties(l->ends[BRIDGE_SOURCE].client), name;
-    uint64_t vhost = hash_slice(slice_str(bridge_uri(l, BRIDGE_SOURCE)->vhost));
-    bool is_named = amqp_table_find_string(properties, "cluster_id", &name) ||
-                    amqp_table_find_string(properties, "cluster_name", &name);
-    return is_named ? hash_bytes(name.data, name.size, vhost) : vhost;
 }

@@ -155,8 +155,6 @@ void bridge_drop(struct bridge *l, uint64_t delivery_tag);
 void bridge_set_aside(struct bridge *l, uint64_t delivery_tag, const char *reason);
 /* Returns true and the offset of the oldest message that is not forwarded yet, if the source is a stream. */
 bool bridge_stream_offset(const struct bridge *l, uint64_t *offset);
-/* Returns a hash of the cluster and vhost at the source, which must be connected. It is the same for all their addresses. */
-uint64_t bridge_source_identity(const struct bridge *l);
 const struct client_uri *bridge_uri(const struct bridge *l, enum bridge_side side); /* the one in use */
 uint64_t bridge_lag_ms(const struct bridge *l, uint64_t now_ms); /* see lag.h; 0 when it has finished */
 uint64_t bridge_lag_messages(const struct bridge *l);            /* waiting and on the way, as of the last look */

@@ -35,7 +35,7 @@ static bool is_remote_uri(const json_t *text)
 
 static bool has_remote_end(const json_t *object)
 {
-    static const char *const keys[] = {"src-uri", "dest-uri", "uri"};
+    static const char *const keys[] = {"src-uri", "dest-uri", "uri", "needed_at"};
     for (size_t k = 0; k < sizeof keys / sizeof keys[0]; k++) {
         const json_t *uris = json_object_get(object, keys[k]);
         if (is_remote_uri(uris)) return true;

@@ -98,6 +98,13 @@ static inline bool client_event_mentions(const struct client_event *e, const cha
     return e->text.size && memmem(e->text.data, e->text.size, word, strlen(word));
 }
 
+/* Returns true if a reply of "not found" is RabbitMQ's for a queue whose node is restarting. */
+static inline bool client_event_is_only_unavailable(const struct client_event *e)
+{
+    return client_event_mentions(e, "is down or inaccessible") || client_event_mentions(e, "stopped by supervisor") ||
+           client_event_mentions(e, "due to timeout");
+}
+
 /* Returns the settings that follow from a URI. They borrow from it. */
 struct client_settings client_settings_of(const struct client_uri *uri);
 

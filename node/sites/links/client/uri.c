@@ -302,6 +302,18 @@ void client_uri_init_local(struct client_uri *uri, const char *vhost)
         .local = true, .host = mem_strdup(""), .vhost = mem_strdup(vhost), .mechanisms = CLIENT_PLAIN, .timeout_ms = 60000};
 }
 
+void client_uri_default_vhost(struct client_uri *uri, struct slice vhost)
+{
+    if (uri->vhost_given) return;
+    mem_free(uri->vhost);
+    uri->vhost = mem_slice_dup(vhost);
+}
+
+bool client_uri_has_same_address(const struct client_uri *a, const struct client_uri *b)
+{
+    return a->port == b->port && !strcmp(a->host, b->host) && !strcmp(a->vhost, b->vhost);
+}
+
 void client_uri_close(struct client_uri *uri)
 {
     mem_free(uri->address);

@@ -56,6 +56,10 @@ int client_uri_parse(struct slice text, struct client_uri *uri, struct err *err)
 int client_uri_adapt_to_amqp10(struct client_uri *uri, struct err *err);
 /* Makes the URI of a vhost of this cluster. */
 void client_uri_init_local(struct client_uri *uri, const char *vhost);
+/* Sets the vhost of a URI that has no path. Copies `vhost`. */
+void client_uri_default_vhost(struct client_uri *uri, struct slice vhost);
+/* Compares host, port and vhost. Different addresses can still lead to the same broker. */
+bool client_uri_has_same_address(const struct client_uri *a, const struct client_uri *b);
 void client_uri_close(struct client_uri *uri);
 
 /* The URI without user, password and query: in a normal form, for message headers. */

@@ -39,12 +39,8 @@ struct exchange_link *exchange_link_create(struct federated *federated, const st
 void federation_prepare(struct bridge *b, struct federated *f, struct client_uri *local)
 {
     struct upstream *u = &f->upstream;
-    for (size_t i = 0; i < u->uris.count; i++) { /* a URI without a path means the vhost of the same name */
-        struct client_uri *uri = &u->uris.uris[i];
-        if (uri->vhost_given) continue;
-        mem_free(uri->vhost);
-        uri->vhost = mem_strdup(f->vhost);
-    }
+    /* A URI without a path means the vhost of the same name. */
+    for (size_t i = 0; i < u->uris.count; i++) client_uri_default_vhost(&u->uris.uris[i], slice_str(f->vhost));
     client_uri_init_local(local, f->vhost);
     b->renews_keys = true;
     b->ack_mode = (uint8_t)upstream_ack_mode(u);
@@ -71,6 +67,7 @@ void exchange_link_destroy(struct exchange_link *l)
     federated_close(&l->federated);
     mem_free(l->connection_name);
     buf_close(&l->queue);
+    buf_close(&l->used_queue);
     buf_close(&l->internal);
     buf_close(&l->properties);
     buf_close(&l->uri);
@@ -85,6 +82,19 @@ struct bridge *exchange_link_bridge(struct exchange_link *l)
 const struct federated *exchange_link_federated(const struct exchange_link *l)
 {
     return &l->federated;
+}
+
+struct slice exchange_link_used_queue(const struct exchange_link *l, size_t *uri_index)
+{
+    *uri_index = l->used_uri;
+    return buf_slice(&l->used_queue);
+}
+
+void exchange_link_set_siblings(struct exchange_link *l, size_t count)
+{
+    /* The exchange that it has joined may have the arguments and bindings of the link that is gone. */
+    if (l->joins && count < l->siblings) bridge_restart_gracefully(&l->bridge, "another link of the exchange has ended");
+    l->siblings = count;
 }
 
 /* --- setting up: the rest is in exchange_link_setup.c --- */

@@ -7,6 +7,11 @@
  * away meanwhile leave no trace; the old one stays until the new one has all bindings. Bindings are mirrored pipelined:
  * many of them cost one round trip.
  *
+ * Two links of one exchange share all these objects if their upstreams are the same broker, which neither can know. So a
+ * link with siblings replaces the internal exchange only while it holds a lock, the exclusive queue "... L". Otherwise it
+ * joins the existing exchange, and deletes nothing. It also joins after its exchange has vanished, because two links would
+ * else replace each other's in turn.
+ *
  * Sans I/O, over node/sites/links/bridge. Thread: its host's. Lifetime: exchange_link_create() .. exchange_link_destroy(). */
 #ifndef WARREN_NODE_LINKS_FEDERATION_EXCHANGE_LINK_H
 #define WARREN_NODE_LINKS_FEDERATION_EXCHANGE_LINK_H
@@ -27,14 +32,13 @@ struct bridge *exchange_link_bridge(struct exchange_link *l);
 const struct federated *exchange_link_federated(const struct exchange_link *l);
 
 void exchange_link_turn(struct exchange_link *l, uint64_t now_ms); /* in place of bridge_turn() */
-/* Federation ends here: what was made at the upstream is deleted, if it can be told and the upstream's parameter wants
- * it so. */
-void exchange_link_clean_up(struct exchange_link *l);
-/* The same, but the upstream queue stays unless it is certainly empty. It gets no further messages. */
-void exchange_link_unbind(struct exchange_link *l);
-/* Cancels the consumer of a link that is ending. Call it again until it returns true: then no delivery is in flight, and
- * exchange_link_unbind() can tell whether the queue is empty. */
-bool exchange_link_stop_consuming(struct exchange_link *l);
+/* Deletes the link's objects at the upstream with their backlog. Returns false if it is not connected, or if the
+ * upstream's parameter forbids that. */
+bool exchange_link_clean_up(struct exchange_link *l);
+/* Returns the queue that the link has set up last, and the index of that upstream URI. It is empty if there is none. */
+struct slice exchange_link_used_queue(const struct exchange_link *l, size_t *uri_index);
+/* Tells the link how many other links its exchange has. Call it right after a turn. */
+void exchange_link_set_siblings(struct exchange_link *l, size_t count);
 
 /* The bindings from the downstream exchange, all of them: begin, each, end. What is new is bound, what is gone is
  * unbound. The link does not start before it was told once. */

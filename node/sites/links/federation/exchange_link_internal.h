@@ -9,6 +9,7 @@
 enum exchange_link_step {
     STEP_NAME,              /* which queues and claims are there? (exchange_link_naming.c) */
     STEP_CLAIM,             /* is the queue with the usual name ours? */
+    STEP_LOCK,              /* may this link replace the internal exchange? */
     STEP_LOOK,              /* are X and the two internal exchanges there? */
     STEP_DECLARE,           /* X if it is missing, the queue, the new internal exchange */
     STEP_WAIT_FOR_BINDINGS, /* of the downstream exchange, from whoever owns this link */
@@ -25,14 +26,14 @@ enum {
     BIND_CHANNELS = 256,     /* while all of them are made; as many as there are bindings */
     BIND_CHANNELS_KEPT = 16, /* for those that come and go later */
 };
-enum { SUFFIX_CLAIM = 'C', SUFFIX_WATCH = 'W' }; /* The internal exchanges have A and B. */
+enum { SUFFIX_CLAIM = 'C', SUFFIX_LOCK = 'L', SUFFIX_WATCH = 'W' }; /* The internal exchanges have A and B. */
 enum exchange_link_watch { WATCH_NONE, WATCH_DECLARED, WATCH_REFUSED }; /* exchange_link_probe.c */
-enum exchange_link_cancel { CANCEL_NONE, CANCEL_SENT, CANCEL_DONE };
 enum exchange_link_token {
     TOKEN_NONE,
     TOKEN_CONFIRM,
     TOKEN_FOUND, /* the channel says what */
     TOKEN_CLAIMED,
+    TOKEN_LOCKED,
     TOKEN_INTERNAL,
     TOKEN_DECLARED,
     TOKEN_BARRIER,
@@ -67,13 +68,18 @@ struct exchange_link {
     bool fanout; /* the upstream does not know x-federation-upstream */
     bool again;  /* both suffixes were there: swap once more to be rid of stale bindings */
     char suffix; /* of the internal exchange in use */
+    size_t siblings;    /* the other links of the downstream exchange */
+    bool holds_lock;
+    bool joins;         /* This start uses the existing internal exchange. */
+    bool lost_exchange; /* Something was missing at the upstream, so the next start joins. */
     bool bindings_told;
     uint8_t watch;        /* enum exchange_link_watch */
-    uint8_t cancel;       /* enum exchange_link_cancel, of the present connection */
     unsigned probes;      /* that are unanswered */
     size_t rebind_cursor; /* in `bindings` */
     struct map_str bindings; /* struct mirrored by its text */
     struct buf queue, internal, properties, uri;
+    struct buf used_queue; /* as exchange_link_used_queue() returns it */
+    size_t used_uri;
 };
 
 /* What both kinds of links have in common: from the upstream to this cluster's own broker. `local` is filled. */

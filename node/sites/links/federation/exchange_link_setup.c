@@ -56,14 +56,13 @@ void exchange_link_setup_begin(struct exchange_link *l)
     }
     l->again = false;
     l->watch = WATCH_NONE;
-    l->cancel = CANCEL_NONE;
     l->probes = 0;
     client_channel_open(exchange_link_upstream(l), CHANNEL_COMMANDS, TOKEN_NONE);
     exchange_link_count_bind_channels(l);
     exchange_link_naming_begin(l);
 }
 
-void exchange_link_setup_exchanges(struct exchange_link *l)
+static void look_for_exchanges(struct exchange_link *l)
 {
     struct buf internal = {0};
     l->step = STEP_LOOK;
@@ -73,6 +72,47 @@ void exchange_link_setup_exchanges(struct exchange_link *l)
         exchange_link_look_for_exchange(l, 1 + i, buf_slice(&internal));
     }
     buf_close(&internal);
+}
+
+/* --- lock --- */
+
+void exchange_link_setup_exchanges(struct exchange_link *l)
+{
+    l->joins = l->siblings && l->lost_exchange;
+    l->holds_lock = l->lost_exchange = false;
+    if (!l->siblings || l->joins) {
+        look_for_exchanges(l);
+        return;
+    }
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
+    struct buf name = {0}, arguments = {0};
+    exchange_link_put_exchange_name(&name, l, SUFFIX_LOCK);
+    amqp_table_put_string(&arguments, "x-queue-type", slice_str("classic")); /* The vhost may have another default. */
+    m.queue_declare =
+        (struct amqp_queue_declare){.queue = buf_slice(&name), .exclusive = true, .arguments = buf_slice(&arguments)};
+    l->step = STEP_LOCK;
+    exchange_link_send(l, exchange_link_spare_channel(l, 0), &m, TOKEN_LOCKED);
+    buf_close(&name);
+    buf_close(&arguments);
+}
+
+/* `reply_code` is 0 for declare-ok. A link that lacks the permission or the quota for the lock must keep working. */
+static void on_lock(struct exchange_link *l, uint16_t reply_code)
+{
+    l->holds_lock = !reply_code;
+    l->joins = reply_code == AMQP_RESOURCE_LOCKED;
+    look_for_exchanges(l);
+}
+
+static void unlock(struct exchange_link *l)
+{
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DELETE);
+    struct buf name = {0};
+    exchange_link_put_exchange_name(&name, l, SUFFIX_LOCK);
+    m.queue_delete.queue = buf_slice(&name);
+    exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
+    l->holds_lock = false;
+    buf_close(&name);
 }
 
 /* --- declare --- */
@@ -132,7 +172,7 @@ static void declare_internal(struct exchange_link *l)
                                        .auto_delete = true,
                                        .internal = true,
                                        .arguments = buf_slice(&arguments)};
-    if (!l->again) exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_INTERNAL); /* Else it exists. */
+    if (!l->there[l->suffix == 'A' ? 1 : 2]) exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_INTERNAL);
     buf_close(&arguments);
     exchange_link_bind_queue(l, TOKEN_DECLARED);
 }
@@ -150,8 +190,9 @@ void exchange_link_bind_queue(struct exchange_link *l, enum exchange_link_token 
 static void choose_suffix(struct exchange_link *l)
 {
     bool a = l->there[1], b = l->there[2];
-    l->again = a && b;
-    l->suffix = a && !b ? 'B' : 'A';
+    l->again = a && b && !l->joins;
+    if (l->joins) l->suffix = b && !a ? 'B' : 'A';
+    else l->suffix = a && !b ? 'B' : 'A';
 }
 
 static void bind_claim(struct exchange_link *l)
@@ -174,6 +215,8 @@ static void after_look(struct exchange_link *l)
     if (!l->there[0]) declare_exchange(l);
     if (!l->queue_exists) declare_queue(l);
     l->queue_exists = true;
+    buf_set(&l->used_queue, buf_slice(&l->queue));
+    l->used_uri = (size_t)(bridge_uri(&l->bridge, BRIDGE_SOURCE) - l->federated.upstream.uris.uris);
     if (l->claimed) bind_claim(l);
     declare_internal(l);
 }
@@ -199,55 +242,26 @@ static void after_bind(struct exchange_link *l)
         return;
     }
     l->step = STEP_DONE;
+    if (l->holds_lock) unlock(l);
     exchange_link_close_bind_channels(l);
     bridge_ready(&l->bridge, BRIDGE_SOURCE);
 }
 
 /* --- the end --- */
 
-bool exchange_link_stop_consuming(struct exchange_link *l)
-{
-    if (!bridge_may_forward(&l->bridge)) return true;
-    if (l->cancel == CANCEL_NONE) {
-        l->cancel = CANCEL_SENT;
-        bridge_cancel(&l->bridge);
-    }
-    return l->cancel == CANCEL_DONE && !l->bridge.subscription.cancels;
-}
-
-/* A broker's if-empty condition overlooks unacknowledged messages, including those that are still in flight. */
-static bool may_hold_messages(const struct exchange_link *l)
-{
-    const struct bridge *b = &l->bridge;
-    if (!b->taking) return false;
-    return !bridge_may_forward(b) || l->cancel != CANCEL_DONE || b->subscription.cancels || relay_pending(&b->relay) ||
-           b->relay.undeliverable.count;
-}
-
-static void clean_up(struct exchange_link *l, bool keeps_backlog)
+bool exchange_link_clean_up(struct exchange_link *l)
 {
     struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DELETE);
     const struct client *upstream = exchange_link_upstream(l);
-    if (!upstream || client_state(upstream) != CLIENT_OPEN) return; /* `step` is still that of the last connection */
-    if (l->step != STEP_DONE || !upstream_cleans_up(&l->federated.upstream)) return;
+    if (!upstream || client_state(upstream) != CLIENT_OPEN) return false; /* `step` is still that of the last connection */
+    if (l->step != STEP_DONE || !upstream_cleans_up(&l->federated.upstream)) return false;
     m.exchange_delete.exchange = buf_slice(&l->internal);
     exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
     exchange_link_delete_watch(l);
-    if (keeps_backlog && may_hold_messages(l)) return;
     m = amqp_method_of(AMQP_QUEUE_DELETE);
     m.queue_delete.queue = buf_slice(&l->queue);
-    m.queue_delete.if_empty = m.queue_delete.if_unused = keeps_backlog;
     exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
-}
-
-void exchange_link_clean_up(struct exchange_link *l)
-{
-    clean_up(l, false);
-}
-
-void exchange_link_unbind(struct exchange_link *l)
-{
-    clean_up(l, true);
+    return true;
 }
 
 /* --- events --- */
@@ -272,12 +286,17 @@ static void on_answer(struct exchange_link *l, enum bridge_side side, const stru
     case TOKEN_CLAIMED:
         exchange_link_naming_claimed(l, 0);
         break;
+    case TOKEN_LOCKED:
+        on_lock(l, 0);
+        break;
     case TOKEN_DECLARED:
         l->step = STEP_WAIT_FOR_BINDINGS;
         if (l->bindings_told) exchange_link_setup_bindings(l);
         break;
     case TOKEN_BARRIER:
-        if (--l->barriers == 0) delete_old(l);
+        if (--l->barriers) break;
+        if (l->joins) after_bind(l);
+        else delete_old(l);
         break;
     case TOKEN_BOUND:
         after_bind(l);
@@ -287,8 +306,6 @@ static void on_answer(struct exchange_link *l, enum bridge_side side, const stru
         bridge_looked(&l->bridge, e->method->queue_declare_ok.message_count);
         break;
     case TOKEN_NONE:
-        if (l->cancel == CANCEL_SENT && amqp_method_number(e->method) == AMQP_BASIC_CANCEL_OK) l->cancel = CANCEL_DONE;
-        break;
     case TOKEN_INTERNAL:
         break;
     }
@@ -298,6 +315,10 @@ static void on_answer(struct exchange_link *l, enum bridge_side side, const stru
 static bool take_refusal(struct exchange_link *l, unsigned which, uint16_t reply_code)
 {
     if (l->step == STEP_CLAIM) return exchange_link_naming_claimed(l, reply_code);
+    if (l->step == STEP_LOCK) {
+        on_lock(l, reply_code);
+        return true;
+    }
     if (l->step > STEP_LOOK) return exchange_link_watch_refused(l, reply_code);
     /* Some brokers want a permission for a passive declare. A name that is forbidden cannot have been used. */
     bool missing = reply_code == AMQP_NOT_FOUND || (l->step == STEP_NAME && reply_code == AMQP_ACCESS_REFUSED);
@@ -313,6 +334,10 @@ static void on_channel_closed(struct exchange_link *l, enum bridge_side side, co
     if (side == BRIDGE_SOURCE) exchange_link_refused(l, e);
     bridge_fail(&l->bridge, "%s: %.*s", side == BRIDGE_SOURCE ? "upstream" : "downstream", (int)e->text.size,
                 (const char *)e->text.data);
+    if (side != BRIDGE_SOURCE || e->reply_code != AMQP_NOT_FOUND || e->channel == BRIDGE_CHANNEL) return;
+    l->lost_exchange = true;
+    /* The upstream drops messages until the link has bound its queue again, so that does not wait for reconnect-delay. */
+    if (l->step == STEP_DONE) bridge_restart(&l->bridge, "");
 }
 
 void exchange_link_setup_event(struct bridge *b, enum bridge_side side, const struct client_event *e)
@@ -329,7 +354,7 @@ void exchange_link_setup_event(struct bridge *b, enum bridge_side side, const st
         on_channel_closed(l, side, e);
         break;
     case CLIENT_EVENT_CANCELLED:
-        bridge_fail(b, "upstream: the consumer was cancelled; the queue may have been deleted");
+        bridge_restart(b, "upstream: the consumer was cancelled; the queue may have been deleted");
         break;
     default:
         break;

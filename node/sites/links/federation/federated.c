@@ -132,28 +132,6 @@ void federated_put_queue_name(struct buf *b, const struct federated *f, struct s
     else if (!slice_is(there, f->name)) buf_printf(b, ":%s", f->name);
 }
 
-static bool have_address_in_common(const struct json_uris *a, const struct json_uris *b)
-{
-    for (size_t i = 0; i < a->count; i++)
-        for (size_t k = 0; k < b->count; k++)
-            if (!strcmp(a->uris[i].host, b->uris[k].host) && a->uris[i].port == b->uris[k].port &&
-                !strcmp(a->uris[i].vhost, b->uris[k].vhost))
-                return true;
-    return false;
-}
-
-bool federated_link_same_exchanges(const struct federated *a, const struct federated *b)
-{
-    return !strcmp(a->vhost, b->vhost) && !strcmp(a->name, b->name) &&
-           slice_equal(federated_upstream_name(a), federated_upstream_name(b));
-}
-
-bool federated_may_share_queue(const struct federated *a, const struct federated *b)
-{
-    if (!federated_link_same_exchanges(a, b)) return false;
-    return !strcmp(a->upstream.name, b->upstream.name) || have_address_in_common(&a->upstream.uris, &b->upstream.uris);
-}
-
 void federated_put_connection_name(struct buf *b, const struct federated *f)
 {
     buf_printf(b, "Federation link (upstream: %s)", f->upstream.name);

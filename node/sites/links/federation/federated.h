@@ -36,11 +36,6 @@ struct slice federated_upstream_name(const struct federated *f);
 /* "federation: X -> cluster", with what is needed to tell downstreams apart. `vhost`: the upstream's. With
  * `unique`, the cluster's ID follows its name. */
 void federated_put_queue_name(struct buf *b, const struct federated *f, struct slice vhost, bool unique);
-/* Says whether two exchange links have the same exchange here, and exchanges of the same name at their upstreams. */
-bool federated_link_same_exchanges(const struct federated *a, const struct federated *b);
-/* Says whether two exchange links may use the same queue at an upstream: they link the same two exchanges, and have the
- * upstream's name or one of its addresses in common. */
-bool federated_may_share_queue(const struct federated *a, const struct federated *b);
 /* "Federation link (upstream: U)" */
 void federated_put_connection_name(struct buf *b, const struct federated *f);
 

@@ -132,22 +132,14 @@ void exchange_queue_begin(struct exchange_queue *q, struct client *source)
     else declare(q, source, is_durable(q) ? STEP_LOOK : STEP_DECLARE);
 }
 
-/* RabbitMQ also replies "not found" while a queue's node restarts. Replacing the queue would abandon its backlog. */
-static bool is_only_unavailable(struct slice reply)
-{
-    static const char *const texts[] = {"is down or inaccessible", "stopped by supervisor", "due to timeout"};
-    for (size_t i = 0; reply.size && i < sizeof texts / sizeof texts[0]; i++)
-        if (memmem(reply.data, reply.size, texts[i], strlen(texts[i]))) return true;
-    return false;
-}
-
 /* Permissions that were given for an older version may allow server-named queues only. */
 static enum exchange_queue_result on_refusal(struct exchange_queue *q, struct client *source,
                                              const struct client_event *e)
 {
     uint16_t reply_code = e->reply_code;
     if (q->step == STEP_LOOK_GIVEN && (reply_code == AMQP_NOT_FOUND || reply_code == AMQP_ACCESS_REFUSED)) {
-        if (is_only_unavailable(e->text)) return EXCHANGE_QUEUE_FAILED;
+        /* Replacing the queue would abandon its backlog. */
+        if (client_event_is_only_unavailable(e)) return EXCHANGE_QUEUE_FAILED;
         if (reply_code == AMQP_ACCESS_REFUSED && !strncmp(q->given_names[q->tried], "amq.", strlen("amq.")))
             q->hides_given_name = true;
         q->refused = ++q->tried < PROGRESS_QUEUES_MAX && *q->given_names[q->tried];

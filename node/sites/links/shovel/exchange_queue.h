@@ -3,7 +3,7 @@
  * The queue is durable and has the same name wherever the shovel runs, so it collects messages while the shovel moves,
  * restarts, is paused or cannot connect. If the source refuses that name, it chooses one, which the shovel saves with its
  * progress. A shovel that has no name for its queue, or cannot save one, uses an exclusive queue, as in RabbitMQ.
- * node/sites/links/shovel/cleanup.h deletes the durable queue.
+ * node/sites/links/bridge/cleanup.h deletes the durable queue.
  *
  * Sans I/O. Thread: the shovel's. Lifetime: exchange_queue_init() .. exchange_queue_close(). */
 #ifndef WARREN_NODE_LINKS_SHOVEL_EXCHANGE_QUEUE_H

@@ -268,32 +268,53 @@ static void what_was_made_is_deleted_when_federation_ends(void **state)
     close_scene(&s);
 }
 
-static bool queue_outlasts_edit(struct scene *s)
-{
-    exchange_link_unbind(s->link);
-    two_pump(&s->two);
-    const struct topology *t = s->two.brokers[BRIDGE_SOURCE].topology;
-    assert_null(topology_exchange(t, slice_str("/"), slice_str(QUEUE " A")));
-    bool exists = topology_queue(t, slice_str("/"), slice_str(QUEUE)) != NULL;
-    close_scene(s);
-    return exists;
-}
-
-static void an_edit_deletes_no_queue_with_unacknowledged_messages(void **state)
+/* Two links that each replaced the other's exchange would never come to rest. */
+static void a_link_joins_the_exchange_of_a_sibling(void **state)
 {
     (void)state;
-    enum { IDLE, CANCEL_UNANSWERED, DELIVERED, CASES };
-    for (int kind = 0; kind < CASES; kind++) {
-        struct scene s;
-        open_scene(&s, SIMPLE);
-        TELL(&s, "a");
-        bridge_drain(s.bridge);
-        if (kind == DELIVERED) two_deliver(&s.two, "unacknowledged");
-        assert_false(exchange_link_stop_consuming(s.link));
-        if (kind != CANCEL_UNANSWERED) two_pump(&s.two);
-        assert_int_equal(exchange_link_stop_consuming(s.link), kind != CANCEL_UNANSWERED);
-        assert_int_equal(queue_outlasts_edit(&s), kind != IDLE);
-    }
+    struct scene s;
+    open_scene(&s, "{\"uri\":\"amqp://guest:guest@north?heartbeat=0\"}");
+    exchange_link_set_siblings(s.link, 1);
+    TELL(&s, "a");
+    struct harness *upstream = &s.two.brokers[BRIDGE_SOURCE];
+    assert_null(topology_queue(upstream->topology, slice_str("/"), slice_str(QUEUE " L")));
+    struct topology_result result;
+    struct topology_command c = {.type = TOPOLOGY_EXCHANGE_DECLARE,
+                                 .vhost = slice_str("/"),
+                                 .name = slice_str(QUEUE " B"),
+                                 .kind = slice_str("fanout")};
+    harness_apply(upstream, &c, &result);
+    c = (struct topology_command){.type = TOPOLOGY_EXCHANGE_DELETE, .vhost = c.vhost, .name = slice_str(QUEUE " A")};
+    harness_apply(upstream, &c, &result);
+    two_wait(&s.two, EXCHANGE_LINK_PROBE_MS);
+    assert_string_equal(bridge_state_name(s.bridge), "running");
+    upstream_has(&s, QUEUE " B --> " QUEUE "\nfed -a-> " QUEUE " B\n");
+    exchange_link_set_siblings(s.link, 0);
+    two_pump(&s.two);
+    upstream_has(&s, QUEUE " A --> " QUEUE "\nfed -a-> " QUEUE " A\n");
+    close_scene(&s);
+}
+
+static void a_link_without_the_lock_deletes_no_exchange(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    exchange_link_set_siblings(s.link, 1);
+    TELL(&s, "a");
+    two_cut(&s.two, BRIDGE_SOURCE);
+    struct topology_result result;
+    struct topology_command lock = {.type = TOPOLOGY_QUEUE_DECLARE,
+                                    .vhost = slice_str("/"),
+                                    .name = slice_str(QUEUE " L"),
+                                    .exclusive = true,
+                                    .connection = UINT32_MAX};
+    harness_apply(&s.two.brokers[BRIDGE_SOURCE], &lock, &result);
+    assert_int_equal(result.reply_code, 0);
+    two_wait(&s.two, 5000);
+    assert_string_equal(bridge_state_name(s.bridge), "running");
+    upstream_has(&s, QUEUE " A --> " QUEUE "\nfed -a-> " QUEUE " A\n");
+    close_scene(&s);
 }
 
 static void a_link_can_end_while_it_reconnects(void **state)
@@ -547,7 +568,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(everything_is_made_at_the_upstream),
         cmocka_unit_test(bindings_follow_those_here),
-        cmocka_unit_test(an_edit_deletes_no_queue_with_unacknowledged_messages),
+        cmocka_unit_test(a_link_joins_the_exchange_of_a_sibling),
+        cmocka_unit_test(a_link_without_the_lock_deletes_no_exchange),
         cmocka_unit_test(a_new_start_leaves_nothing_stale),
         cmocka_unit_test(a_start_that_was_cut_off_is_cleared_up),
         cmocka_unit_test(messages_come_with_the_mark_of_their_source),
