@@ -99,6 +99,7 @@ void settings_sync(struct host *h, bool resume)
     struct command_sync sync = {topology_index(h->broker->params.topology), resume, .links = true, .repair = true};
     sync.version_1 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1;
     sync.version_1_1 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1_1;
+    sync.version_1_2 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1_2;
     command_sync_encode(host_system_writer(h), &sync);
     h->settings_unsent = true;
 }

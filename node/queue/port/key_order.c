@@ -1,5 +1,7 @@
 #include "node/queue/port/key_order.h"
 
+#include "router/members.h"
+
 struct key_wait {
     struct list own_link;   /* port.key_waits of `port`, by rising `publish` */
     struct list other_link; /* port.key_waiters of the awaited port, by rising `settlement` */
@@ -43,7 +45,7 @@ void key_order_before_publish(struct port *p)
 
 bool key_order_applies(const struct broker_connection *c)
 {
-    return c->may_free_keys;
+    return c->may_free_keys && topology_level(c->broker->params.topology) < LEVEL_OF_VERSION_1_2;
 }
 
 bool key_order_holds(const struct port *p, uint64_t last)

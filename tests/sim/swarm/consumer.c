@@ -113,6 +113,10 @@ static struct delivery *record_delivery(struct consumer *c, const struct receive
     c->last_delivery = d;
     if (c->mode >= READ_SOME) d->outcome = c->mode == READ_ALL ? READ_AT_END : READ;
     if (c->mode == CONSUME_WITHOUT_ACKS) d->outcome = ACKED, d->settled_ms = d->at_ms, d->without_ack = true;
+    if (d->without_ack && queue_of(c)->deduplicates && !c->acked_key && random_percent(c->s->random, 20)) {
+        c->acked_key = d->message->dedup_key;
+        c->reuse_key_ms = d->at_ms + 1;
+    }
     world_say(c->s->w, "connection %u receives message %u from %s", d->connection, r->message->id,
               plan_queue_name(c->queue));
     return d;

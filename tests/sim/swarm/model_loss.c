@@ -100,6 +100,8 @@ static bool was_consumed_before(const struct history *h, const struct message *e
     const struct delivery *last = earlier->deliveries;
     while (last && last->outcome >= READ) last = last->next;
     if (!last || last->outcome != ACKED || model_may_have_copies(h, earlier)) return false;
+    if (last->without_ack && !last->in_doubt && last->at_ms < m->sent_ms && history_was_calm(h, last->at_ms, m->sent_ms))
+        return true;
     unsigned gap_ms = last->connection == m->connection ? ACK_TO_PUBLISH_MS : ACK_TO_PUBLISH_ELSEWHERE_MS;
     return later(last->settled_ms, last->committed_ms) <= m->sent_ms && last->settled_ms + gap_ms <= m->sent_ms &&
            model_settlement_is_certain(h, last);

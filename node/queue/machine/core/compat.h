@@ -19,7 +19,8 @@ enum machine_version {
     MACHINE_VERSION_REPAIR = 4,     /* feature levels 7 to 12 */
     MACHINE_VERSION_1_0 = 5,        /* feature level 13 */
     MACHINE_VERSION_1_1 = 6,        /* feature level 14 */
-    MACHINE_VERSION_NEWEST = MACHINE_VERSION_1_1,
+    MACHINE_VERSION_1_2 = 7,        /* feature level 15 */
+    MACHINE_VERSION_NEWEST = MACHINE_VERSION_1_2,
 };
 
 /* The version that has introduced each change. The parts ask with machine_has(), and never compare versions. */
@@ -121,6 +122,9 @@ enum machine_change {
     SINCE_TRANSACTIONS = MACHINE_VERSION_1_1,
     /* The segments of a stream can have offsets without a message, and can be replaced. */
     SINCE_COMPACTION = MACHINE_VERSION_1_1,
+
+    /* A delivery with automatic acknowledgement frees its message's deduplication key. */
+    SINCE_AUTO_ACKS_FREE_KEYS = MACHINE_VERSION_1_2,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

@@ -9,7 +9,8 @@ enum {
     SYNC_LINKS = 8,
     SYNC_REPAIR = 16,
     SYNC_VERSION_1 = 32,
-    SYNC_VERSION_1_1 = 64
+    SYNC_VERSION_1_1 = 64,
+    SYNC_VERSION_1_2 = 128
 };
 
 uint64_t queue_machine_topology_index(const struct queue_machine *m)
@@ -52,7 +53,7 @@ void command_sync_encode(struct chunk_writer *w, const struct command_sync *c)
     buf_put_u8(&w->bytes, (c->resume ? SYNC_RESUME : 0) | (c->rewind ? SYNC_REWIND : 0) |
                               (c->suspend ? SYNC_SUSPEND : 0) | (c->links ? SYNC_LINKS : 0) |
                               (c->repair ? SYNC_REPAIR : 0) | (c->version_1 ? SYNC_VERSION_1 : 0) |
-                              (c->version_1_1 ? SYNC_VERSION_1_1 : 0));
+                              (c->version_1_1 ? SYNC_VERSION_1_1 : 0) | (c->version_1_2 ? SYNC_VERSION_1_2 : 0));
 }
 
 void sync_apply(struct queue_machine *m, const struct command *command, struct effects *effects)
@@ -67,6 +68,7 @@ void sync_apply(struct queue_machine *m, const struct command *command, struct e
     if (flags & SYNC_REPAIR) machine_upgrade(m, MACHINE_VERSION_REPAIR);
     if (flags & SYNC_VERSION_1) machine_upgrade(m, MACHINE_VERSION_1_0);
     if (flags & SYNC_VERSION_1_1) machine_upgrade(m, MACHINE_VERSION_1_1);
+    if (flags & SYNC_VERSION_1_2) machine_upgrade(m, MACHINE_VERSION_1_2);
     if (flags & SYNC_SUSPEND) sync_suspend(m);
     if (flags & SYNC_REWIND) rewind_to(m, c.topology_index);
     if (c.topology_index < m->topology_index) return;

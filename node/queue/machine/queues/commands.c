@@ -63,6 +63,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     if (!(flags & GET_PAUSED)) delivery_report_send(q, dedup_place(next.level, next.number), effects);
     uint64_t dseq = start_delivery(m, q, port, NULL, next.level, next.number, next.slot);
     q->counts.got_no_ack += flags & GET_NO_ACK;
+    if (flags & GET_NO_ACK) queue_note_auto_ack(m, q, next.level, next.number);
     if (effects) emit_delivery(m, port, dseq, unacked_at(port, dseq), effects);
     reply(port, command, REPLY_OK, REPLY_RESULT(.counts = {q->ready}), effects);
     if (lookahead_is_limited(q)) queue_deliver(m, q, effects);

@@ -120,6 +120,13 @@ void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t 
     if (e->content.blob) effects_hold(effects, e->content.blob);
 }
 
+/* The client may have the message, and another connection may reuse its key, before the session's acknowledgement is
+ * applied. If the message is requeued instead, it stays without a key, which can only cause a duplicate. */
+void queue_note_auto_ack(const struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number)
+{
+    if (q->dedup && machine_has(m, SINCE_AUTO_ACKS_FREE_KEYS)) dedup_gone(q->dedup, dedup_place(level, number));
+}
+
 uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine_port *port, struct consumer *consumer,
                         uint8_t level, uint64_t number, struct slot *slot)
 {
@@ -148,6 +155,7 @@ uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine
         port->held++;
         consumer->unacked++;
         if (consumer->flags & ATTACH_CREDIT) consumer->credit.delivered++;
+        if (consumer->flags & ATTACH_NO_ACK) queue_note_auto_ack(m, q, level, number);
         consumer_took(m, consumer);
     }
     q->ready--;

@@ -312,6 +312,8 @@ void queue_mark_changed(struct queue_machine *m, struct queue *q);
 void queues_trim_changed(struct queue_machine *m, struct effects *effects); /* to their length limits */
 void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t dseq, const struct unacked_item *item,
                    struct effects *effects);
+/* Frees the deduplication key of a message that is being delivered with automatic acknowledgement. */
+void queue_note_auto_ack(const struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number);
 uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine_port *port, struct consumer *consumer,
                         uint8_t level, uint64_t number, struct slot *slot);
 

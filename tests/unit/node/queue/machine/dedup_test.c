@@ -94,6 +94,29 @@ static void a_message_that_leaves_in_any_way_frees_its_key(void **state)
     ready(b, 1);
 }
 
+static void an_automatic_acknowledgement_frees_the_key_with_the_delivery(void **state)
+{
+    struct bench *b = *state;
+    declare_deduplicating(b, QUEUE_NO_LIMIT, QUEUE_NO_LIMIT);
+    for (int is_upgraded = 0; is_upgraded < 2; is_upgraded++) {
+        const char *key = is_upgraded ? "new" : "old";
+        command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .version_1_2 = is_upgraded});
+        end_system(b);
+        publish_marked(b, keyed(key));
+        command_get_encode(begin(b, 1), 1, GET_NO_ACK);
+        end(b, 1);
+        publish_marked(b, keyed(key));
+        ready(b, is_upgraded); /* An older log replays as it was written. */
+    }
+    attach_as(b, 1, &(struct command_attach){.queue = 1, .consumer = 1, .flags = ATTACH_NO_ACK});
+    detach(b, 1, 1);
+    publish_marked(b, keyed("new"));
+    ready(b, 1);
+    ack(b, 1, 3); /* The late acknowledgement does not free the key of the newer message. */
+    publish_marked(b, keyed("new"));
+    ready(b, 1);
+}
+
 static void a_queue_without_the_argument_takes_all(void **state)
 {
     struct bench *b = *state;
@@ -283,6 +306,7 @@ int main(void)
         BENCH_TEST(a_refused_sequence_is_stored_once_after_a_higher_one),
         BENCH_TEST(a_queue_drops_what_it_holds_until_it_holds_it_no_more),
         BENCH_TEST(a_message_that_leaves_in_any_way_frees_its_key),
+        BENCH_TEST(an_automatic_acknowledgement_frees_the_key_with_the_delivery),
         BENCH_TEST(a_queue_without_the_argument_takes_all),
         BENCH_TEST(a_window_outlives_what_the_queue_held),
         BENCH_TEST(a_refused_message_is_not_remembered),
