@@ -47,6 +47,10 @@ bool death_look_at_headers(struct death *d)
     if (amqp_properties_brief(d->content.properties, &brief)) return false;
     d->headers = brief.headers;
     d->marked = brief.headers.size && amqp_marks_find(brief.headers, &d->marks);
+    /* An abandoned half message is only a record of its transaction. If it took the key, the message itself would be
+     * dropped when it is published again. */
+    if (d->marked && d->marks.half && amqp_table_find(brief.headers, "x-half-given-up", &(struct amqp_value){0}))
+        d->marks.key.size = 0;
     if (d->marked && d->marks.delay_ms > AMQP_DELAY_MS_MAX) d->marks.delay_ms = 0; /* there is nobody to refuse it to */
     return true;
 }
