@@ -13,6 +13,7 @@
 #include "node/access/audit/trail.h"
 #include "node/http/http.h"
 #include "node/runtime/link_runner/runner.h"
+#include "node/runtime/recovery/aside_catalogue.h"
 #include "node/runtime/recovery/examine.h"
 #include "node/runtime/recovery/salvage.h"
 #include "node/runtime/shard/identity_provider.h"
@@ -399,13 +400,13 @@ static int examine(struct options *o, struct data_lock *lock)
     struct node_settings settings;
     struct err err;
     char folder[PATH_MAX];
-    bool is_replaced = !o->examine && strstr(o->salvage, "damaged-");
-    snprintf(folder, sizeof folder, "%s%s%s", c->data_dir, is_replaced ? "/" : "", is_replaced ? o->salvage : "");
-    if (is_replaced && access(folder, F_OK)) {
-        fprintf(stderr, "warrend: cannot find %s\n", folder);
+    bool is_replaced = !o->examine && strchr(o->salvage, '-');
+    snprintf(folder, sizeof folder, "%s", c->data_dir);
+    if (is_replaced && !aside_locate(c->data_dir, o->salvage, folder, sizeof folder)) {
+        fprintf(stderr, "warrend: cannot find %s/%s\n", c->data_dir, o->salvage);
         return EXIT_SOFTWARE;
     }
-    if (owner_become(c->data_dir, &err) || data_lock_take(lock, folder, &err) ||
+    if (owner_become(access(c->data_dir, F_OK) ? folder : c->data_dir, &err) || data_lock_take(lock, folder, &err) ||
         restart_adjust_config(&o->config, &err)) {
         tell(err.text);
         return EXIT_SOFTWARE;

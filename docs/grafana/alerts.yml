@@ -100,6 +100,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has damaged data of which no replica has a good copy'
           description: 'Run warrenctl list_damaged_messages and list_damaged_replicas. See docs/operate/damage.md#no-good-copy'
+      - alert: WarrenLastCopySetAside
+        expr: warren_set_aside_last_copies > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has set data aside with messages that the cluster lacks or may lack'
+          description: 'Keep the disk. Run warrenctl set_aside, and export and import the messages. See docs/operate/recovery.md#data-that-was-set-aside'
       - alert: WarrenRepairStuck
         expr: warren_repairs_running > 0
         for: 15m

@@ -14,6 +14,7 @@ FAMILIES = {
     "cluster.joining": "force_reset join_cluster reset",
     "standby.standby": "standby",
     "recovery.recover": "recover",
+    "recovery.set_aside": "set_aside",
     "diagnostics.support_bundle": "support_bundle",
     "migrate.migrate": "migrate",
     "node.service": "resume_listeners shutdown start_app stop stop_app suspend_listeners",

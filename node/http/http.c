@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "node/access/auth/guess.h"
+#include "node/http/api/set_aside_watch.h"
 #include "node/http/definitions/boot.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/request/budget.h"
@@ -40,8 +41,10 @@ int http_open(struct http **out, const struct http_params *params, struct err *e
     h->sampler = sampler_open(h); /* before requests come */
     int code = 0;
     if (params->definitions) boot_open(&h->boot, h, params->definitions);
+    h->set_aside_watch = set_aside_watch_open(h);
     h->peers = peers_open(h, question_answer, question_list);
     sampler_start(h->sampler);
+    set_aside_watch_start(h->set_aside_watch);
     struct MHD_Daemon *plain = NULL, *metrics = NULL;
     if (!code && *params->address) code = server_open_plain(h, params->address, false, &plain, err);
     h->daemon = plain;
@@ -95,7 +98,9 @@ void http_close(struct http *h)
     if (h->metrics_https) https_close(h->metrics_https);
     if (h->boot) boot_close(h->boot);
     sampler_stop(h->sampler);
+    set_aside_watch_stop(h->set_aside_watch);
     peers_close(h->peers);
+    set_aside_watch_close(h->set_aside_watch);
     restore_inbox_close(h->restore_inbox);
     sampler_close(h->sampler);
     history_close(h->history);

@@ -12,6 +12,8 @@
 #include "node/http/api/recovery.h"
 #include "node/http/api/restore.h"
 #include "node/http/api/restore_groups.h"
+#include "node/http/api/set_aside.h"
+#include "node/http/api/set_aside_watch.h"
 #include "node/http/api/streams.h"
 #include "node/http/definitions/boot.h"
 #include "node/http/inspect/inspect.h"
@@ -88,6 +90,8 @@ json_t *question_answer(struct http *h, struct slice question)
     }
     if (slice_is(word, "replicas")) return quorum_replicas_here(h);
     if (slice_is(word, "survey")) return survey_node(h->params.node);
+    if (slice_is(word, SET_ASIDE_QUESTION)) return set_aside_watch_entries(h->set_aside_watch);
+    if (slice_is(word, SET_ASIDE_HISTORY_QUESTION)) return set_aside_history_here(h, rest);
     if (slice_is(word, "force groups")) return recovery_force_here(h, rest);
     if (slice_is(word, "voters")) return zone_voters_here(h);
     if (slice_is(word, "integrity")) return integrity_of_question(h, rest, false);

@@ -5,6 +5,7 @@
 #include "node/http/api/group_recreation.h"
 #include "node/http/api/partial_export.h"
 #include "node/http/api/restore.h"
+#include "node/http/api/set_aside.h"
 #include "node/http/api/handlers.h"
 #include "node/http/api/oauth2.h"
 #include "node/http/api/own_access.h"
@@ -292,6 +293,8 @@ const struct route_entry route_table[] = {
      POST = api_group_recreation_post},
     {"/api/cluster/recovery", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_recovery_get,
      POST = api_recovery_post},
+    {"/api/cluster/set-aside", TAG_MONITORING, GET = api_set_aside_list},
+    {"/api/cluster/set-aside/{}", TAG_ADMINISTRATOR, DELETE = api_set_aside_delete},
     {"/api/cluster/zones", TAG_MONITORING, GET = api_zones_list},
     {"/api/cluster/members/{}", TAG_ADMINISTRATOR, DELETE = api_member_forget,
      AUDITED(DELETE, "member.forgotten", "name")},

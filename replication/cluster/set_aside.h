@@ -1,7 +1,7 @@
 /* Sets data aside that a node stops using, but that may have the last copy of some messages.
  *
  * Such data moves to a folder of its own, with a file that says why (docs/internals/formats/files.md). The node's
- * catalogue lists these folders (node/runtime/recovery/catalogue.h), and only an operator deletes one.
+ * catalogue lists these folders (node/runtime/recovery/aside_catalogue.h), and only an operator deletes one.
  *
  * Thread: that of the log, or any for a stopped node. All functions block. */
 #ifndef WARREN_REPLICATION_CLUSTER_SET_ASIDE_H

@@ -265,7 +265,8 @@ TABLE = [
         /api/cluster/events /api/cluster/event-exchange /api/cluster/groups /api/this-node/log/levels /api/this-node/limits
         /api/this-node/plugins /api/auth/attempts/none /api/auth/attempts/none/source /api/nodes/none/scrub
         /api/health/checks/data-integrity /api/cluster/damaged-messages /api/standby /api/archive /api/cluster/zones
-        /api/cluster/recovery /api/health/checks/degraded /api/health/checks/zone-loss /api/health/checks/zone-loss/none"""),
+        /api/cluster/recovery /api/health/checks/degraded /api/health/checks/zone-loss /api/health/checks/zone-loss/none
+        /api/cluster/set-aside"""),
     *routes(ADMINISTRATORS, """
         GET /api/nodes/none/log /api/definitions /api/vhosts/{v}/permissions /api/vhosts/{v}/topic-permissions /api/users
         /api/users/without-permissions /api/users/none/permissions /api/users/none/topic-permissions /api/auth/hash_password/x
@@ -284,7 +285,7 @@ TABLE = [
         /api/standby/enable /api/standby/follow /api/standby/switchover /api/standby/failover /api/standby/confirm /api/standby/disable
         DELETE /api/queues/quorum/{v}/none/replicas/delete /api/queues/quorum/replicas/on/none/shrink /api/topic-permissions/{v}/none/none
         /api/cluster/members/none /api/reset /api/reset/none /api/auth/attempts/none /api/auth/attempts/none/source
-        /api/global-parameters/drill-report%20none /api/cluster/damaged-messages/none"""),
+        /api/global-parameters/drill-report%20none /api/cluster/damaged-messages/none /api/cluster/set-aside/none"""),
     *routes(ADMINISTRATORS, """
         PUT /api/archive
         DELETE /api/archive

@@ -157,7 +157,14 @@ tests:
       - {series: 'warren_scrub_age_seconds{instance="b"}', values: '0+60x120'}
       - {series: 'warren_scrub_interval_seconds{instance="b"}', values: '0x120'}
       - {series: 'warren_damaged_files{instance="b"}', values: '0x13 1 0x30'}
+      - {series: 'warren_set_aside_last_copies{instance="a"}', values: '0x9 2x20 0x10'}
+      - {series: 'warren_set_aside_last_copies{instance="b"}', values: '0x13 1 0x30'}
     alert_rule_test:
+      - {eval_time: 14m, alertname: WarrenLastCopySetAside}
+      - eval_time: 16m
+        alertname: WarrenLastCopySetAside
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a has set data aside with messages that the cluster lacks or may lack', description: 'Keep the disk. Run warrenctl set_aside, and export and import the messages. See docs/operate/recovery.md#data-that-was-set-aside'}}]
+      - {eval_time: 32m, alertname: WarrenLastCopySetAside}
       - {eval_time: 14m, alertname: WarrenDamagedFiles}
       - eval_time: 16m
         alertname: WarrenDamagedFiles

@@ -1,5 +1,6 @@
 """Follows the advice of `warrenctl recover`, and finds what a recovery has retired or discarded."""
 
+import collections
 import json
 
 import kit
@@ -35,6 +36,15 @@ def retired(node, group):
     """Returns the contents of all files that the node keeps of the group's former replicas."""
     kit.wait_for(f"{node.name} retires its replica", lambda: f"replica retired group={group} " in kit.read_log(node))
     return b"".join(path.read_bytes() for path in (node.dir / "data" / "retired").glob(f"{group}-*/**/*") if path.is_file())
+
+
+def set_aside(node, **wanted):
+    """Waits until the node's entries have these verdicts, such as messages=1, and returns the first row of each verdict."""
+    def look():
+        rows = [row for row in json.loads(on(node, "set_aside", "-q", "--formatter", "json")) if row["node"] == node.name]
+        found = collections.Counter(row["cluster_lacks"] for row in rows)
+        return found == wanted and {row["cluster_lacks"]: row for row in reversed(rows)}
+    return kit.wait_for(f"{node.name} lists {wanted}", look)
 
 
 def listed_damage(cluster, *kinds):

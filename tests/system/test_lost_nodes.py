@@ -16,7 +16,7 @@ from cluster_node import Node
 from ctl_kit import on
 from disk_kit import contents_of
 from queue_kit import check_holds, fill, group_of
-from recovery_kit import retired
+from recovery_kit import retired, set_aside
 from standby_kit import pair, two_sites
 
 SETTINGS = {"cluster.groups": "1", "shards": "2"}
@@ -91,15 +91,28 @@ def test_a_running_majority_yields(tmp_path: pathlib.Path) -> None:
         kit.start(cluster, survivor)
         for node in lost:
             assert retired(node, 0) and retired(node, 1)
-        folder, = (lost[0].dir / "data" / "retired").glob("1-*")
-        (tmp_path / "export").write_text(export(tmp_path, folder))
         wait_for_all_voters(survivor)
+        entries = set_aside(lost[0], messages=1, definitions=1)
+        name, names = entries["messages"]["name"], entries["definitions"]["name"]
+        assert (entries["messages"]["reason"], entries["messages"]["messages"]) == ("overruled", 1)
+        assert on(survivor, "recover").count("(overruled): the cluster lacks some of its messages") == 2
+        assert len(survivor.get_json("/api/cluster/recovery")["retired"]) == 2
+        kit.wait_for("the metric", lambda: kit.metric(lost[0], "warren_set_aside_last_copies") == 1)
+        assert "last copy" in on(lost[0], "set_aside", "delete", name, code=69)
+        assert "names of queues" in on(lost[0], "set_aside", "delete", names, code=69)
+        assert f"run this on {lost[0].name}" in on(survivor, "set_aside", "export", name, tmp_path / "export", code=65)
+        on(lost[0], "set_aside", "export", name, tmp_path / "export")
         on(survivor, "import_messages", tmp_path / "export")
         check_holds(survivor, "newer", NEWER)
         check_holds(lost[0], "orders", [b"after the recovery"])
-        kit.wait_for("the survivor lists them", lambda: len(survivor.get_json("/api/cluster/recovery")["retired"]) == 2)
-        kit.terminate(lost[0])
-        assert folder.name in on(lost[0], "recover", "--offline")
+        on(lost[0], "set_aside", "delete", name, "--discard-messages")
+        on(lost[0], "set_aside", "delete", names)
+        assert not list((lost[0].dir / "data" / "retired").iterdir())
+        kit.wait_for("the alert ends", lambda: kit.metric(lost[0], "warren_set_aside_last_copies") == 0)
+        kit.terminate(lost[1])
+        assert name in on(lost[1], "recover", "--offline")
+        on(lost[1], "set_aside", "export", name, tmp_path / "offline")
+        assert bodies_in((tmp_path / "offline").read_text(), "newer") == NEWER
 
 
 @pytest.mark.parametrize("is_founded_twice", [False, True])

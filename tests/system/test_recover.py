@@ -19,7 +19,7 @@ from cluster_kit import wait_for_saved_cluster_id
 from ctl_kit import on, run_warrenctl, url_of
 from disk_kit import contents_of
 from queue_kit import check_holds, fill
-from recovery_kit import findings, first_advice, follow_first_advice
+from recovery_kit import findings, first_advice, follow_first_advice, set_aside
 
 SETTINGS = {"cluster.groups": "2"}
 NOBODY = 65534
@@ -319,6 +319,10 @@ def test_stopped_node():
         assert len(contents_of(c.dir / "data.aside-1")) == len(before) + 1, "the old files, and the reason"
         kit.start(cluster, c)
         check_holds(c, "orders", bodies)
+        assert set_aside(c, nothing=1)["nothing"]["reason"] == "reset"
+        assert "../data.aside-1 (reset): the cluster has received all" in on(a, "recover")
+        on(c, "set_aside", "delete", "../data.aside-1")
+        assert not (c.dir / "data.aside-1").exists()
 
 
 @pytest.mark.long

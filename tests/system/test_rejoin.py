@@ -22,6 +22,7 @@ from ctl_kit import Tools
 from http_api import Api
 from load_kit import QUEUES, Load, check_nothing_lost
 from queue_kit import check_received, fill
+from recovery_kit import set_aside
 
 SETTINGS = {"cluster.groups": 2, "checkpoint.log_bytes": "256KiB", "shards": 2}
 
@@ -270,6 +271,7 @@ def test_crashes_while_a_node_rejoins() -> None:
         victim.start()
         wait_until_whole(cluster)
         assert (data_directory(victim) / "damaged-1" / path).read_bytes() == content, "the damaged log was not kept"
+        assert set_aside(victim, nothing=1)["nothing"]["reason"] == "damaged"
         check_received(victim, "kept", kit.numbered(200))
 
 

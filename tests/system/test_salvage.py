@@ -14,7 +14,7 @@ from disk_kit import FILES, LOGS, SECTOR, SMALL_SEGMENTS, checkpoint, containing
 from http_api import Api
 from mqtt_kit import PERSISTENT, logged_in, mqtt_cluster, will_for
 from queue_kit import STREAM, messages, open_halves, read_all
-from recovery_kit import SALVAGE_BODIES, fill_entries, findings, salvage
+from recovery_kit import SALVAGE_BODIES, fill_entries, findings, salvage, set_aside
 from stream_kit import stream_settings
 
 ROLLBACK = b"\3\0\5guest\15lost-rollback"  # the verb, the flags, the user and the ID in the command
@@ -336,7 +336,7 @@ def test_only_replica_in_a_cluster(way):
     with kit.cluster(settings={"shards": 1, "cluster.groups": 1}) as cluster:
         fill_entries(cluster.nodes[0], "single", arguments={"x-quorum-initial-group-size": 1})
         node = cluster.leader("single")
-        other, data = kit.others(cluster, node)[0], node.dir / "data"
+        other = kit.others(cluster, node)[0]
         group = str(kit.queue_facts(node, "single")["group"])
         kit.terminate(node)
         zero(node, b"message 00003")
@@ -346,15 +346,14 @@ def test_only_replica_in_a_cluster(way):
         if way == "delete":
             other.change("DELETE", "/api/queues/%2F/single", timeout=kit.PATIENCE)
         else:
-            kit.wait_for("the advice to salvage", lambda: "--salvage" in str(findings(other).get("lost_group")))
+            kit.wait_for("the advice to salvage", lambda: "set_aside export" in str(findings(other).get("lost_group")))
             on(other, "recover", "continue-without", node.name, "--force")
             on(other, "recover", "recreate", group, "--force")
         kit.wait_for_log(node, "node data_moved_aside", 90)
         cluster.wait_ready(90)
         fill_entries(other, "single", [])
-        subprocess.run([*warrend, "--salvage", "damaged-1"], check=True)
-        export = subprocess.check_output([kit.binary(), "--export-replica", data / "damaged-1/groups" / group])
-        (cluster.dir / "export").write_bytes(export)
+        assert set_aside(node, unknown=1)["unknown"]["reason"] == "damaged"
+        assert "has lost a part of its log" in on(node, "set_aside", "export", "damaged-1", cluster.dir / "export", code=65)
         on(other, "import_messages", str(cluster.dir / "export"))
         check_holds(other, "single", SALVAGE_BODIES[:3] + SALVAGE_BODIES[4:])
 

@@ -23,7 +23,8 @@ CLUSTER_FILES = {"overview": "/api/overview", "nodes": "/api/nodes", "members": 
                  "replicas": "/api/cluster/recovery", "zones": "/api/cluster/zones", "events": "/api/cluster/events",
                  "damage": "/api/cluster/damaged-messages", "standby": "/api/standby", "feature-flags": "/api/feature-flags",
                  "queues": "/api/queues", "policies": "/api/policies", "operator-policies": "/api/operator-policies",
-                 "shovels": "/api/shovels", "federation-links": "/api/federation-links", "archive": "/api/archive"}
+                 "shovels": "/api/shovels", "federation-links": "/api/federation-links", "archive": "/api/archive",
+                 "set-aside": "/api/cluster/set-aside"}
 
 
 class Bundle:

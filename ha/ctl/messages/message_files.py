@@ -21,7 +21,7 @@ from .message_search import Search
 
 
 @contextlib.contextmanager
-def _new_file(path: str) -> typing.Iterator[typing.BinaryIO]:
+def new_file(path: str) -> typing.Iterator[typing.BinaryIO]:
     """Creates a file that only its owner can read, and deletes it again unless it is written to its end."""
     try:
         with open(path, "xb", opener=backup_folder.private) as file:
@@ -45,7 +45,7 @@ def _new_file(path: str) -> typing.Iterator[typing.BinaryIO]:
 def download_message(call: Call) -> Report:
     search, path = Search(call, None), call.words[1]
     message = search.fetch(call.words[0].strip())
-    with _new_file(path) as file:
+    with new_file(path) as file:
         file.writelines(search.body(message))
     size = message["payload_bytes"]
     return Report(f"Saved {plural(size, 'byte')} in {path}.", {"result": "ok", "file": path, "bytes": size})
@@ -60,7 +60,7 @@ def download_message(call: Call) -> Report:
          examples=[("export_messages dead.jsonl --queue orders.dead", "save all dead letters, and leave them in the queue")])
 def export_messages(call: Call) -> Report:
     search, path = ExportSearch(call, call.option("queue")), call.words[0]
-    with _new_file(path) as file:
+    with new_file(path) as file:
         for line in search.lines(message_search.filters_of(call), call.option("limit", 0)):
             file.write(json.dumps(line, separators=(",", ":")).encode() + b"\n")
     count, skipped = line["messages"], search.skipped()

@@ -11,7 +11,7 @@ from ..cli.progress import Progress
 from ..client import target
 from ..client.api import Api, path_of
 from ..commands import OWN, command
-from . import damage, recover_blocks, recover_findings, recover_offline, salvage
+from . import damage, recover_blocks, recover_findings, recover_offline, salvage, set_aside
 from .recover_findings import Finding, Json, Option, absent_members, groups_in, numbers_of, word_for
 
 PATH = "/api/cluster/recovery"
@@ -31,11 +31,15 @@ def settled_plan(api: Api) -> Json:
         time.sleep(POLL_INTERVAL)
 
 
-def conclude(findings: list[Finding], healthy: str, retired: dict[str, list[str]], *remarks: str) -> Report:
-    """`retired` has the retired replicas of each node. They are no problem of the cluster, so they do not change the exit code."""
+def conclude(findings: list[Finding], healthy: str, retired: dict[str, list[str]], entries: list[Json], *remarks: str) -> Report:
+    """`entries` is the data that was set aside. It is no problem of the cluster, so it does not change the exit code. `retired` has
+    the retired replicas of each node, which is all that versions 1.0 and 1.1 report."""
+    known = {(entry["node"], entry["name"]) for entry in entries}
+    entries = entries + [{"node": node, "name": f"retired/{name}", "reason": "overruled", "cluster_lacks": "unknown"}
+                         for node, names in retired.items() for name in names if (node, f"retired/{name}") not in known]
     data = {"result": "problems" if findings else "ok", "findings": [dataclasses.asdict(finding) for finding in findings],
-            "retired": retired}
-    notes = [*remarks, recover_findings.describe_retired(retired)] if retired else [*remarks]
+            "retired": retired, "set_aside": entries}
+    notes = [*remarks, set_aside.describe(entries)] if entries else [*remarks]
     if not findings:
         return Report("\n\n".join([healthy, *notes]), data)
     raise Failure("\n\n".join([*map(recover_findings.describe, findings), *notes, "Nothing was changed."]), DATA, bare=True, data=data)
@@ -79,7 +83,7 @@ def examine_stopped(call: Call) -> Report:
     return conclude(recover_offline.of_stopped_node(data, plan_of_others(call)),
                     f"{data['name']} is stopped, and its data in {data['data_dir']} is intact. Start it. If it then has no majority, run "
                     "warrenctl recover again, which compares it with the other survivors.",
-                    {data["name"]: data["retired"]} if data["retired"] else {})
+                    {data["name"]: data["retired"]} if data["retired"] else {}, set_aside.of_stopped_node(data))
 
 
 def reset(call: Call) -> Report:
@@ -93,7 +97,7 @@ def reset(call: Call) -> Report:
         return dry_run
     recover_offline.reset(call)
     return done(f"The data of {data['name']} is now in the newest directory named aside-N, beside or in {data['data_dir']}. Start the "
-                "node, and delete that directory when warrenctl await_settled has succeeded.")
+                "node. warrenctl set_aside then says whether the cluster lacks any of its messages.")
 
 
 def salvage_stopped(call: Call) -> Report:
@@ -128,7 +132,8 @@ def examine(call: Call) -> Report:
     blocks, remarks = (recover_blocks.of_cluster(call.api), recover_blocks.notes_on(call.api)) if has_majority else ([], [])
     return conclude([*recover_findings.of_cluster(plan, call.api.get(damage.PATH)), *blocks],
                     f"Nothing needs recovery: all {len(plan['members'])} nodes are running, and every Raft group has a leader.",
-                    {recover_findings.name_of(plan, one["node"]): one["names"] for one in plan["retired"]}, *remarks)
+                    {recover_findings.name_of(plan, one["node"]): one["names"] for one in plan["retired"]},
+                    set_aside.of_cluster(call.api), *remarks)
 
 
 def lost_members(call: Call, plan: Json) -> list[Json]:

@@ -87,14 +87,6 @@ def numbers_of(groups: list[Json]) -> str:
     return f"Raft group{'s' if len(groups) > 1 else ''} {', '.join(str(group['group']) for group in groups)}"
 
 
-def describe_retired(retired: dict[str, list[str]]) -> str:
-    """Returns the text about the retired replicas of each node."""
-    return "\n".join(["These retired replicas may have messages that the cluster has lost:",
-                      *(f"  {node}: {escape.line(', '.join(sorted(names)))}" for node, names in retired.items()),
-                      "To get them back, run `warrend --export-replica DATA_DIR/retired/NAME > FILE` on that node, and then `warrenctl "
-                      "import_messages FILE`. Delete DATA_DIR/retired when you no longer need it."])
-
-
 def names_found(plan: Json, *kinds: str | None) -> str:
     """Returns the unreachable members at whose addresses one of `kinds` was found. None stands for no reply."""
     return ", ".join(word_for(member, plan) for member in absent_members(plan) if member.get("found") in kinds)
@@ -202,8 +194,8 @@ def lost_groups(plan: Json) -> list[Finding]:
     removal = [continue_option(plan)] if absent_members(plan) and not groups_in(plan, "no_majority") else []
     options = [*start_option(plan), *removal, recreate]
     if names := names_found(plan, "unusable", "older_copy", "used_copy"):
-        options.append(Option(f"After recreate, get the intact messages back from the old files of {names} with `warrend --salvage "
-                              "damaged-N`; see docs/reference/damage.md#a-queue-with-one-replica-in-a-cluster.",
+        options.append(Option(f"After recreate, get the intact messages back from the old files of {names} with `warrenctl set_aside "
+                              "export`; see docs/operate/recovery.md#data-that-was-set-aside.",
                               "the messages in the damaged parts, or those that are newer than the copy"))
     return [Finding("lost_group", f"No reachable node has a usable replica of {numbers_of(groups)}.{describe_waiting(plan)}",
                     options, queues_of(groups))]

@@ -1,4 +1,5 @@
 /* Damage, repairs, scrubbing and the comparison of replicas. */
+#include "node/http/api/set_aside_watch.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/integrity.h"
 
@@ -32,6 +33,13 @@ static void put_scrubbing(struct exposition *e, const struct integrity *integrit
            s->replaced_files);
 }
 
+static void put_set_aside(struct exposition *e, struct set_aside_counts counts)
+{
+    expose(e, "set_aside_bytes", "gauge", "Disk space of the data that this node has set aside", counts.bytes);
+    expose(e, "set_aside_last_copies", "gauge",
+           "Number of entries of that data with messages that the cluster lacks or may lack", counts.last_copies);
+}
+
 bool scrape_integrity(struct scrape *s, struct exposition *outer)
 {
     struct exposition own = {outer->out, "warren_"};
@@ -41,6 +49,7 @@ bool scrape_integrity(struct scrape *s, struct exposition *outer)
            integrity.scrub.damaged_files);
     put_repairs(&own, &integrity.repairs);
     put_scrubbing(&own, &integrity);
+    put_set_aside(&own, set_aside_watch_counts(s->http->set_aside_watch));
     expose(&own, "replica_comparisons_total", "counter",
            "Number of times that a replica on this node has compared its state with other replicas",
            integrity.scrub.comparisons);

@@ -95,6 +95,7 @@ struct http {
     struct history *history; /* what charts mark */
     struct restore_inbox *restore_inbox;
     struct sampler *sampler;
+    struct set_aside_watch *set_aside_watch;
     struct telemetry *telemetry;              /* what scrapes cost */
     _Atomic(const struct http_links *) links; /* NULL: not told yet */
     /* Logins since start: attempts on this port, and what was counted of AMQP's when somebody reset them. */

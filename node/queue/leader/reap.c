@@ -87,7 +87,7 @@ static bool keeps_lost_queue(struct host *h, const struct queue_stat *stat)
     if (!h->has_reported_lost_queue)
         broker_note(h->broker, 1,
                     "queue kept_without_name group=%u action=\"a forced recovery has lost the declaration of a queue "
-                    "with messages; see docs/operate/recovery.md#retired-replicas\"",
+                    "with messages; see docs/operate/recovery.md#data-that-was-set-aside\"",
                     h->id);
     h->has_reported_lost_queue = true;
     return true;

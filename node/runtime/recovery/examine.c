@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/queue/machine/queue_machine.h"
+#include "node/runtime/recovery/aside_catalogue.h"
 #include "node/runtime/recovery/survey.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/member_files.h"
@@ -125,6 +126,7 @@ void examine_data(struct node_settings *settings)
     note_marker(&x, "outdated", "outdated");
     note_marker(&x, "forced", "audit");
     json_put(x.result, "retired", survey_retired(settings->data_dir));
+    json_put(x.result, "set_aside", aside_list(settings->data_dir));
     examine_roster(&x);
     bool is_member = !is_empty && !json_is_true(json_object_get(x.result, "removed"));
     if (is_member && read_identity(settings, &err)) {

@@ -1,8 +1,9 @@
 #include "node/runtime/recovery/salvage.h"
 
-#include <fnmatch.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 
 #include "base/check.h"
 #include "node/runtime/recovery/correct.h"
@@ -113,10 +114,10 @@ int salvage_data(struct node_settings *settings, unsigned aside_number, struct e
 int salvage_replaced_data(struct node_settings *settings, unsigned aside_number, struct err *err)
 {
     char meta_group[LAYOUT_PATH_MAX];
-    const char *name = strrchr(settings->data_dir, '/');
     snprintf(meta_group, sizeof meta_group, "%s/groups/0", settings->data_dir);
-    if (!name || fnmatch("/damaged-[1-9]*", name, 0) != 0 || !fs_exists(fs_posix(), meta_group))
-        return (int)err_set(err, ERR_REFUSED, "%s is not a folder damaged-N with the data of a former member",
-                            settings->data_dir);
-    return run(settings, aside_number, true, err);
+    if (!fs_exists(fs_posix(), meta_group))
+        return (int)err_set(err, ERR_REFUSED, "%s does not have the data of a former member", settings->data_dir);
+    int code = run(settings, aside_number, true, err);
+    utimensat(AT_FDCWD, settings->data_dir, NULL, 0); /* The running node then examines the folder again. */
+    return code;
 }

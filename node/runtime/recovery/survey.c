@@ -1,13 +1,16 @@
 #include "node/runtime/recovery/survey.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "node/formats/json/json_amqp.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "node/sites/standby/offline.h"
 #include "replication/cluster/layout.h"
 #include "replication/group/compare.h"
+#include "router/cluster_identity.h"
 #include "router/custody.h"
+#include "router/json.h"
 #include "router/members.h"
 
 json_t *survey_replica(uint32_t group, struct group_position position)
@@ -146,4 +149,45 @@ json_t *survey_node(struct node *n)
     bool has_meta_leader = first_led && !json_integer_value(first_led);
     if (!has_meta_leader) json_object_set_new(survey, "topology", survey_topology(n));
     return survey;
+}
+
+/* --- histories --- */
+
+struct history_query {
+    const json_t *position;
+    json_t *reply;
+};
+
+/* Within one cluster, a term has one leader, who writes each index once. */
+static void look_at_history(struct shard *s, void *arg)
+{
+    struct history_query *q = arg;
+    struct group_status status = {0};
+    struct repair_status repair;
+    struct store_manifest checkpoint;
+    uint32_t id = (uint32_t)json_get_u64(q->position, "group");
+    uint64_t index = json_get_u64(q->position, "index");
+    uint64_t term = json_get_u64(q->position, "term");
+    const char *cluster = json_string_value(json_object_get(q->position, "cluster"));
+    const struct group *g = engine_group(s->engine, id);
+    if (g) group_status(g, &status);
+    engine_repair_status(s->engine, id, &repair);
+    if (!status.leads || !cluster || repair.damaged_files || repair.awaits_rebuild || repair.lost.total) return;
+    if (!strtoull(cluster, NULL, 10)) return;
+    store_manifest(engine_store(s->engine, id), &checkpoint);
+    uint64_t own_term = log_entry_term(engine_log(s->engine), id, index);
+    if (!own_term && index <= checkpoint.index && checkpoint.term <= term) own_term = checkpoint.term;
+    bool is_same_cluster = strtoull(cluster, NULL, 10) == cluster_home_id(broker_topology(shard_broker(s)));
+    if (!is_same_cluster || index > status.commit_index) q->reply = json_false();
+    else if (own_term) q->reply = json_boolean(own_term == term);
+}
+
+json_t *survey_history_has(struct node *n, const json_t *position)
+{
+    const struct node_settings *settings = node_settings(n);
+    struct history_query q = {position, json_null()};
+    uint64_t group = json_get_u64(position, "group");
+    if (group >= settings->placement.group_count) return json_false();
+    shard_call_any(node_shard(n, (uint16_t)(group % settings->shard_count)), look_at_history, &q);
+    return q.reply;
 }

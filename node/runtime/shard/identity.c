@@ -283,6 +283,7 @@ int identity_read_shape(struct node_settings *s, struct err *err)
     int code = checked_file_read(fs_posix(), path, &found, err);
     if (code) return code;
     unsigned long groups = number_after(found.text, "\ncluster.groups = ");
+    s->witness = strstr(found.text, witness_line) != NULL;
     s->placement.spare_count = PLACEMENT_SPARE_GROUPS;
     s->placement.group_count = (uint32_t)groups + 1 + PLACEMENT_SPARE_GROUPS;
     code = groups && groups < NODE_GROUPS_MAX

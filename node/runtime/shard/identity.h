@@ -12,7 +12,7 @@ int identity_create(struct node_settings *s, uint32_t first_epoch, struct err *e
 /* Reads the node ID and data_id, or makes them at the first start. shard_count: in, the number of new data; out, that of the data that is
  * there. */
 int identity_check(struct node_settings *s, struct err *err);
-/* Reads the numbers of Raft groups and shards of the data in `data_dir` into `s`, for a tool without a configuration. */
+/* Reads the role and the numbers of Raft groups and shards of the data in `data_dir` into `s`, for a tool without a configuration. */
 int identity_read_shape(struct node_settings *s, struct err *err);
 /* From now on this node's number of shards is its own matter, and no program of level 2 can have its data. */
 int identity_free_shards(const struct node_settings *s, struct err *err);

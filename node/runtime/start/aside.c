@@ -127,7 +127,7 @@ static int move_inside(const char *folder, struct err *err)
         if (access(to, F_OK)) return move_all_or_nothing(folder, to, err);
     }
     return (int)err_set(err, ERR_EXISTS,
-                        "cannot move the data aside: %s/aside-1 to aside-999 already exist; delete some of them",
+                        "cannot move the data aside: %s/aside-1 to aside-999 already exist; move some to another disk",
                         folder);
 }
 
@@ -165,6 +165,6 @@ int data_move_aside(const char *folder, struct err *err)
         return (int)err_set_errno(err, errno, "move %s to %s", folder, to);
     }
     return (int)err_set(err, ERR_EXISTS,
-                        "cannot move the data aside: %s.aside-1 to .aside-999 already exist; delete some of them",
+                        "cannot move the data aside: %s.aside-1 to .aside-999 already exist; move some to another disk",
                         folder);
 }

@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/reader.h"
+#include "node/runtime/recovery/aside_catalogue.h"
 #include "node/runtime/recovery/correct.h"
 #include "node/runtime/recovery/salvage.h"
 #include "node/runtime/shard/copied_data.h"
@@ -225,7 +226,7 @@ static bool is_damage(const struct err *problem)
 /* The old data stays on the disk, and the new copy is about as large. A disk alarm would block the whole cluster. */
 static int check_can_rejoin(const struct node_settings *s, const struct err *problem, struct err *err)
 {
-    uint64_t free_bytes = 0, needed = node_data_bytes(s->data_dir) + s->disk_free_limit;
+    uint64_t free_bytes = 0, needed = folder_bytes(s->data_dir, node_data_includes) + s->disk_free_limit;
     bool keeps_failing = is_damage(problem) && damaged_count_recent(s->data_dir, REJOINS_WITHIN_S) >= REJOINS_MAX;
     if (keeps_failing)
         err_set(err, ERR_REFUSED,

@@ -1,7 +1,6 @@
 #include "node/runtime/start/join_files.h"
 
 #include <errno.h>
-#include <fts.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -10,7 +9,6 @@
 
 #include "base/check.h"
 #include "base/hex.h"
-#include "base/map.h"
 #include "base/mem.h"
 #include "replication/cluster/set_aside.h"
 #include "replication/sys/checked_file.h"
@@ -95,26 +93,4 @@ unsigned damaged_count_recent(const char *data_dir, unsigned within_s)
         if (lstat(path, &status) || status.st_mtime + (time_t)within_s < time(NULL)) break;
     }
     return count;
-}
-
-/* Segments that borrow from the write-ahead log have many names for each of its files. */
-static bool is_first_name(struct map_u64 *inodes, const struct stat *file)
-{
-    return file->st_nlink == 1 || !map_u64_set(inodes, file->st_ino, inodes);
-}
-
-uint64_t node_data_bytes(const char *data_dir)
-{
-    uint64_t bytes = 0;
-    struct map_u64 inodes = {0};
-    FTS *walk = fts_open((char *[]){(char *)data_dir, NULL}, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
-    if (!walk) return 0;
-    for (FTSENT *entry; (entry = fts_read(walk));) {
-        if (entry->fts_level == 1 && !node_data_includes(entry->fts_name)) fts_set(walk, entry, FTS_SKIP);
-        else if (entry->fts_info == FTS_F && is_first_name(&inodes, entry->fts_statp))
-            bytes += (uint64_t)entry->fts_statp->st_blocks * S_BLKSIZE;
-    }
-    map_u64_close(&inodes);
-    fts_close(walk);
-    return bytes;
 }

@@ -29,7 +29,5 @@ int data_dir_delete(const char *data_dir, const char *name, struct err *err);
 
 /* Returns how many of the latest `damaged-N` in a row were filled within the last `within_s` seconds. */
 unsigned damaged_count_recent(const char *data_dir, unsigned within_s);
-/* Returns the disk space of the files that node_data_move() would move. */
-uint64_t node_data_bytes(const char *data_dir);
 
 #endif

@@ -5,7 +5,9 @@
 #include <stdlib.h>
 
 #include "base/version.h"
+#include "node/runtime/recovery/aside_catalogue.h"
 #include "node/runtime/start/export_replica.h"
+#include "node/runtime/start/owner.h"
 #include "node/runtime/start/object_tool.h"
 #include "node/runtime/start/openssl_check.h"
 #include "node/sites/backup/tool.h"
@@ -33,8 +35,8 @@ static const char help[] =
     "  --salvage plan|apply\n"
     "                      save all that is intact in a single node's damaged data, print the result\n"
     "                      as JSON, and exit. Use it through warrenctl recover salvage.\n"
-    "  --salvage damaged-N the same for the data that a cluster's node has moved to that folder of\n"
-    "                      data_dir, so that --export-replica can read it. The node may be running.\n"
+    "  --salvage NAME      the same for a node's data that was set aside, such as damaged-1, so that\n"
+    "                      --export-replica can read it. The node may be running.\n"
     "  --reset             move the data in data_dir to a backup directory (*aside-N), then start\n"
     "                      as a new, empty node. It then joins its cluster as a new member.\n"
     "  --reset-only        move the data as --reset does, and exit\n"
@@ -70,6 +72,8 @@ static const char help[] =
     "  --list-manifest FILE\n"
     "                      print the segments that a manifest names, on behalf of warrenctl\n"
     "  --export-found      write the lines of an export from a node of version 1.0, on behalf of warrenctl\n"
+    "  --examine-set-aside FOLDER\n"
+    "                      print the replicas in data that was set aside, on behalf of warrenctl\n"
     "  --work-cipher       encrypt temporary files on behalf of warrenctl\n"
     "  --version           print the version, commit and feature level, and exit\n"
     "  --help              print this help and exit\n"
@@ -146,6 +150,19 @@ static int export_replica(struct export_replica_options *replica, struct backup_
     return backup_options_check(&backup) ? usage(backup_options_check(&backup)) : export_replica_run(replica);
 }
 
+static int examine_set_aside(const char *folder)
+{
+    struct err err;
+    if (owner_become(folder, &err)) {
+        fprintf(stderr, "warrend: %s\n", err.text);
+        return EXIT_SOFTWARE;
+    }
+    json_t *found = aside_examine(folder);
+    int failed = json_dumpf(found, stdout, JSON_COMPACT) || fflush(stdout);
+    json_decref(found);
+    return failed ? EXIT_SOFTWARE : 0;
+}
+
 int options_read(int argc, char **argv, struct options *o)
 {
     static const struct option names[] = {{"config", required_argument, NULL, 'c'},
@@ -176,6 +193,7 @@ int options_read(int argc, char **argv, struct options *o)
                                           {"object-store", no_argument, NULL, 'O'},
                                           {"work-cipher", no_argument, NULL, 'W'},
                                           {"list-manifest", required_argument, NULL, 'L'},
+                                          {"examine-set-aside", required_argument, NULL, 'X'},
                                           {"export-found", no_argument, NULL, 'F'},
                                           {"help", no_argument, NULL, 'h'},
                                           {0}};
@@ -217,8 +235,8 @@ int options_read(int argc, char **argv, struct options *o)
             break;
         case 'S':
             if (strcmp(optarg, "plan") != 0 && strcmp(optarg, "apply") != 0 &&
-                (strstr(optarg, "damaged-") != optarg || strchr(optarg, '/')))
-                return usage("--salvage takes plan, apply or damaged-N");
+                !strstr(optarg, "aside-") && (strstr(optarg, "damaged-") != optarg || strchr(optarg, '/')))
+                return usage("--salvage takes plan, apply, or a name that warrenctl set_aside lists");
             o->salvage = optarg;
             break;
         case 'r':
@@ -269,6 +287,8 @@ int options_read(int argc, char **argv, struct options *o)
             return backup_tool_list_manifest(optarg);
         case 'F':
             return backup_tool_export_found();
+        case 'X':
+            return examine_set_aside(optarg);
         case 'W':
             return work_cipher_run();
         case 'v':

@@ -133,16 +133,44 @@ int offline_write_checkpoint(struct machine machine, struct store *store, const 
     return (int)err->code;
 }
 
-int offline_replay_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,
-                          struct err *err)
+struct watched_machine {
+    struct machine inner;
+    offline_watch *watch;
+    void *arg;
+};
+
+static void apply_watched(void *self, const struct entry *e, struct effects *effects)
 {
+    const struct watched_machine *w = self;
+    w->inner.ops->apply(w->inner.self, e, effects);
+    if (w->watch) w->watch(w->arg, e->index, e->term);
+}
+
+static const char *unknown_to_watched(void *self)
+{
+    const struct watched_machine *w = self;
+    return w->inner.ops->unknown(w->inner.self);
+}
+
+int offline_watch_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,
+                         offline_watch *watch, void *arg, struct err *err)
+{
+    static const struct machine_ops ops = {.apply = apply_watched, .unknown = unknown_to_watched};
     struct site_machine site;
     struct store_manifest manifest;
     site_machine_init_queues(&site, queues, events_of(&site));
-    int code = restore(site_machine_as_machine(&site), store, &manifest, err);
-    if (!code) code = group_replay(site_machine_as_machine(&site), log, group, &manifest, err);
+    struct watched_machine watched = {site_machine_as_machine(&site), watch, arg};
+    int code = restore(watched.inner, store, &manifest, err);
+    if (!code && watch) watch(arg, manifest.index, manifest.term);
+    if (!code && log) code = group_replay((struct machine){&ops, &watched}, log, group, &manifest, err);
     site_machine_close(&site);
     return code;
+}
+
+int offline_replay_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,
+                          struct err *err)
+{
+    return offline_watch_queues(queues, group, log, store, NULL, NULL, err);
 }
 
 int offline_load_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,

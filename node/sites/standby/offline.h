@@ -20,6 +20,12 @@ struct topology *offline_load_topology(uint32_t group_count, uint32_t spare_coun
 int offline_replay_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,
                           struct err *err);
 
+/* The same, but calls `watch` with the position of the checkpoint once that is restored, and then after each command. `log`
+ * and `watch` may be NULL. */
+typedef void offline_watch(void *arg, uint64_t index, uint64_t term);
+int offline_watch_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,
+                         offline_watch *watch, void *arg, struct err *err);
+
 /* Fills the new machine `queues`, and writes a checkpoint, so that `store` has every message. The store must be a copy,
  * and run its jobs inline. `log` may be NULL. */
 int offline_load_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,
