@@ -7,6 +7,7 @@
  * Only a degraded leader sends the witness entries that are not committed yet. A recovering group is still reported as
  * degraded. Followers take the report from the leader's messages. */
 #include "base/check.h"
+#include "replication/group/forced_term.h"
 #include "replication/group/group_internal.h"
 
 enum {
@@ -66,6 +67,13 @@ bool degraded_is_forbidden(const struct group *g, uint64_t voters)
 {
     const struct group_witness *known = g->params.witness;
     return known && known->forbids_degraded && __builtin_popcountll(voters & ~known->nodes) > 1;
+}
+
+/* A forced recovery removes the witness from the voters, so only the topology still says that the cluster has one. */
+bool degraded_is_unknown(const struct group *g)
+{
+    if (!g->params.id || !g->params.witness || !g->params.witness->is_outdated) return false;
+    return forced_term_is(core_term(g->core)) && core_voters(g->core) == UINT64_C(1) << g->params.node;
 }
 
 uint64_t degraded_witness_limit(const struct group *g)
@@ -159,7 +167,8 @@ void degraded_turn(struct group *g)
 uint64_t degraded_deadline_ms(const struct group *g)
 {
     const struct group_degraded *d = &g->degraded;
-    return d->needed_since_ms && !d->uses_witness ? g->now_ms + META_POLL_MS : UINT64_MAX;
+    bool awaits_meta_group = (d->needed_since_ms && !d->uses_witness) || degraded_is_unknown(g);
+    return awaits_meta_group ? g->now_ms + META_POLL_MS : UINT64_MAX;
 }
 
 void degraded_hear(struct group *g, const struct core_message *m)

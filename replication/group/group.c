@@ -150,7 +150,8 @@ static void leadership_turn(struct group *g)
         g->in_flight_bytes = 0;
         if (core_submit(g->core, ENTRY_BARRIER, g->now_ms) == 0) g->barrier_index = core_last_index(g->core);
     }
-    if (leader && !g->leading && g->barrier_index && g->applied >= g->barrier_index && !g->damage.is_broken) {
+    if (leader && !g->leading && g->barrier_index && g->applied >= g->barrier_index && !g->damage.is_broken &&
+        !degraded_is_unknown(g)) {
         g->leading = true;
         figures_leading(g);
         g->params.io->leading(g->params.io->self, g->params.id, g->lead_term, true);

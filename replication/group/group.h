@@ -55,6 +55,7 @@ struct group_witness {
     uint64_t nodes;  /* the witnesses, this node included; a peer is listed before its first message is received */
     uint64_t exited; /* the nodes whose process is known to have exited */
     bool forbids_degraded;
+    bool is_outdated; /* The node has not caught up with the topology since its start, so `nodes` may lack a witness. */
 };
 
 /* A replica that was dropped and is opened again has forgotten what it had acknowledged. Until it is past the entry

@@ -331,6 +331,8 @@ uint64_t witness_deadline_ms(const struct group *g); /* in place of the election
 /* degraded.c */
 /* A group with one server among its `voters` is exempt, because it could not even add a second one. */
 bool degraded_is_forbidden(const struct group *g, uint64_t voters);
+/* Returns true while an elected leader must not serve, because it cannot tell whether it has to report degraded mode. */
+bool degraded_is_unknown(const struct group *g);
 void degraded_turn(struct group *g);
 uint64_t degraded_deadline_ms(const struct group *g);
 void degraded_hear(struct group *g, const struct core_message *m); /* after the library has */

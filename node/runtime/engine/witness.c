@@ -30,6 +30,7 @@ void engine_node_role(struct engine *e, uint8_t node, bool is_witness)
 void engine_witness_open(struct engine *e)
 {
     e->witness.known.forbids_degraded = e->params.forbids_degraded;
+    e->witness.known.is_outdated = true;
     engine_node_role(e, e->params.node, e->params.witness);
 }
 
@@ -44,6 +45,7 @@ static void follow_topology(struct engine *e)
     e->witness.topology_index = topology_index(e->topology);
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
         if (!(e->witness.introduced >> node & 1)) set_role(e, node, topology_member(e->topology, node)->witness);
+    if (broker_topology_is_caught_up(e->broker)) e->witness.known.is_outdated = false;
 }
 
 void engine_witness_turn(struct engine *e)

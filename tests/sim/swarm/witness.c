@@ -2,8 +2,6 @@
  * mode was reported before, and the witness neither leads nor stores messages. */
 #include <inttypes.h>
 
-#include "replication/group/generation.h"
-#include "replication/group/forced_term.h"
 #include "replication/group/group_internal.h"
 #include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/hooks.h"
@@ -73,12 +71,6 @@ void swarm_check_copies(struct swarm *s, const struct sim_group *g, const struct
     if (!s->plan.witness || !g->id) return;
     if (n->witness) world_fail(s->w, "the witness has the commands of entry %" PRIu64 " of group %u", e->index, g->id);
     if (!confirms || !node_group(n, g->id)) return;
-    /* A forced replica leads at once, before its node has read that there is a witness. */
-    uint64_t term = e->term - generation_base_term(generation_of_term(e->term));
-    bool is_forced = forced_term_is(term) && __builtin_popcountll(core_voters(node_group(n, g->id)->core)) == 1;
-    if (exception_if("forced-replica-confirms", is_forced && !broker_topology_is_caught_up(engine_broker(
-                                                                 n->shards[g->id % n->shard_count].engine))))
-        return;
     swarm_note_stored(s, g->node); /* The replica may have learned in this very turn what is durable. */
     unsigned disks = count_disks(s, g->id, e), promised = promised_disks(s, node_group(n, g->id));
     bool is_reported = n->logs_degraded && engine_degraded_groups_any(n->shards[0].engine);
