@@ -510,7 +510,26 @@ static int read_head(struct run *r, const char *path, struct file *index, struct
     return judge_flags(r, path, index, &head, err);
 }
 
-static int check_files(struct run *r, struct err *err)
+/* Returns false for a record that is damaged, or that a discard has written, because neither proves anything. */
+static bool read_original_line(const struct run *r, struct file *index, uint32_t at, struct run_line *line)
+{
+    size_t got = 0;
+    r->store->params.fs->pread(index, line, sizeof *line, RUN_HEAD_SIZE + (uint64_t)at * RUN_LINE_SIZE, &got, NULL);
+    return got == sizeof *line && run_line_is_intact(line) && !(line->flags & RUN_DISCARDED);
+}
+
+/* Numbers repeat between Raft groups and after a return to a snapshot, so another segment's batches pass their checksums.
+ * They differ in where they begin or end. */
+static bool is_another_segment(const struct run *r, struct file *index)
+{
+    struct run_line line;
+    if (!r->lines) return false;
+    if (read_original_line(r, index, 0, &line) && line.first != r->first) return true;
+    return read_original_line(r, index, r->lines - 1, &line) &&
+           (line.first + line.messages != r->next || (uint64_t)line.at + line.size + line.extra != r->size);
+}
+
+static int check_files(struct run *r, bool *is_another, struct err *err)
 {
     struct fs *fs = r->store->params.fs;
     struct file *index = NULL;
@@ -519,9 +538,13 @@ static int check_files(struct run *r, struct err *err)
     int code = fs->open(fs, index_path, FS_READ_ONLY, &index, err);
     if (code) return (int)err_wrap(err, "the manifest names a stream segment that cannot be opened");
     code = read_head(r, index_path, index, err);
+    *is_another = !code && !r->retired && is_another_segment(r, index);
     if (!code && !r->retired) code = check_sizes(r, index, err);
     fs->close(index);
-    return code;
+    if (!*is_another) return code;
+    return (int)err_set(err, ERR_CORRUPT,
+                        "%s is another segment than the one that the manifest names; put back this replica's own file",
+                        index_path);
 }
 
 /* A missing or short data file under an intact header is no fault of the index. The operator may still find that file. */
@@ -548,8 +571,9 @@ static bool index_is_at_fault(struct run *r)
 int run_check_files(struct run *r, struct err *err)
 {
     struct err damage;
-    int code = check_files(r, &damage);
-    bool is_damage = code == ERR_CORRUPT || code == ERR_NOT_FOUND;
+    bool is_another = false; /* A repair would keep its batches. */
+    int code = check_files(r, &is_another, &damage);
+    bool is_damage = !is_another && (code == ERR_CORRUPT || code == ERR_NOT_FOUND);
     if (is_damage && r->store->params.has_no_source && index_is_at_fault(r)) {
         damage_mark(r->store, &r->damaged, &damage, false);
         return 0;

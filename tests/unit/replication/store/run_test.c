@@ -809,6 +809,38 @@ static void a_flipped_flag_does_not_drop_a_run(void **state)
     reads_all(r, r->next);
 }
 
+static void copy_index(struct run_bench *from, struct run_bench *to)
+{
+    uint8_t bytes[2 * RUN_LINE_SIZE];
+    struct file *index;
+    size_t got = 0;
+    struct fs *fs = disk_fs(from->b->files.disk);
+    assert_int_equal(fs->open(fs, BENCH_FOLDER "/run-0000000000000007.index", 0, &index, NULL), 0);
+    assert_int_equal(fs->pread(index, bytes, sizeof bytes, 0, &got, NULL), 0);
+    fs->close(index);
+    fs = disk_fs(to->b->files.disk);
+    assert_int_equal(fs->open(fs, BENCH_FOLDER "/run-0000000000000007.index", 0, &index, NULL), 0);
+    assert_int_equal(fs->pwritev(index, &(struct iovec){bytes, got}, 1, 0, NULL), 0);
+    fs->close(index);
+}
+
+static void another_segment_of_the_same_name_is_refused(void **state)
+{
+    struct run_bench *r = *state;
+    struct err err;
+    void *other;
+    set_up(&other);
+    append(other, 5, 10);
+    checkpoint(other, 10);
+    append(r, 3, 10);
+    checkpoint(r, 10);
+    bench_close(r->b);
+    copy_index(other, r);
+    assert_int_equal(bench_try_open(r->b, &err), ERR_CORRUPT);
+    assert_non_null(strstr(err.text, "is another segment"));
+    tear_down(&other);
+}
+
 static bool always(struct slice machine)
 {
     (void)machine;
@@ -924,6 +956,7 @@ int main(void)
         T(a_run_whose_sync_fails_in_a_transfer_ends_the_store),
         T(what_comes_damaged_is_fetched_again),
         T(a_damaged_index_header_does_not_spread),
+        T(another_segment_of_the_same_name_is_refused),
         T(a_damaged_piece_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
