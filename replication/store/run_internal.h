@@ -109,6 +109,7 @@ struct runs {
     uint64_t rounds;         /* jobs that wrote all that they had */
     struct checkpoint *held; /* until what it names is written: so many rounds */
     uint64_t held_until;
+    uint64_t burst_until; /* the round that ends it; see runs_note_burst() */
     void (*written)(void *arg);
     void *written_arg;
 };

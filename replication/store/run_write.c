@@ -5,7 +5,10 @@
 #include "base/crc32.h"
 #include "replication/store/store_internal.h"
 
-enum { BURST_BYTES = 1 << 20 }; /* A burst ends when no more than this is unwritten. */
+enum {
+    BURST_BYTES = 1 << 20, /* A burst ends when no more than this is unwritten, ... */
+    BURST_ROUNDS = 2,      /* ... or with the job after the one that was running, however much has been appended since. */
+};
 
 /* --- on the executor --- */
 
@@ -208,8 +211,9 @@ static void on_written(struct job *job)
         run_release(r);
     }
     struct store_disk *disk = store->params.disk;
-    if (disk && disk->bursting == store && runs->unwritten <= BURST_BYTES) disk->bursting = NULL;
     runs->rounds++;
+    if (disk && disk->bursting == store && (runs->unwritten <= BURST_BYTES || runs->rounds >= runs->burst_until))
+        disk->bursting = NULL;
     if (runs->held && runs->rounds >= runs->held_until) {
         struct checkpoint *c = runs->held;
         runs->held = NULL;
@@ -259,6 +263,7 @@ bool runs_behind(const struct store *store)
 
 void runs_note_burst(struct store *store)
 {
+    store->runs.burst_until = store->runs.rounds + BURST_ROUNDS;
     if (store->params.disk) store->params.disk->bursting = store;
 }
 

@@ -124,7 +124,8 @@ def test_transactions_that_fill_the_memory():
             client.open_channel(channel)
             client.call(channel, "tx.select")
         with pytest.raises(REFUSED, match="no memory for a larger transaction"):
-            publish(2, 200)
+            publish(2, 300)
+        kit.wait_for_log(node, "node objects_limited kind=transaction owner=guest")
         publish(3, 5)
         wait_for_depth(node, "target", 5)
 
@@ -159,7 +160,7 @@ def finish(node, publishes, resume):
 def crowded(protocol, count, size):
     """Yields a node on which some publishers have stopped just before the end of their message, and the others wait.
 
-    The messages must exceed what new connections get: 30 MiB and two messages, and 8 MiB more if their size is not announced."""
+    Twice the size of the messages must exceed the free memory, which is about 55 MiB."""
     if kit.is_sanitized():
         pytest.skip("a sanitizer's memory would raise the alarm")
     resume, settings = threading.Event(), {"vm_memory_high_watermark.absolute": 128 * MIB, "heartbeat": 0, **LARGE_FRAMES}
@@ -226,7 +227,7 @@ def announce(connection, channel, size):
 
 
 def test_slow_publishers_make_way():
-    """A fast publisher passes uploads that have announced more than all shares, and that continue"""
+    """A fast publisher passes uploads that have announced large messages, and that continue"""
     settings = {"vm_memory_high_watermark.absolute": 1024 * MIB, "max_message_size": 128 * MIB}
     with concurrent.futures.ThreadPoolExecutor(1) as pool, serving(Amqp091, **settings) as (_, node), contextlib.ExitStack() as stack:
         uploaders = [kit.connect(node) for _ in range(5)]
@@ -270,6 +271,44 @@ def test_stalled_publisher():
     with crowded(Amqp091, 7, 7 * MIB) as (node, publishes, resume):
         kit.wait_for("one is closed", lambda: count_open(node) < len(publishes), 2 * kit.PATIENCE, interval=0.5)
         assert 0 < finish(node, publishes, resume) < len(publishes)
+        assert "holds=input" in kit.read_log(node)
+        assert kit.metric(node, "warren_memory_connections_closed_total")
+
+
+def test_waiting_publisher_is_told():
+    """It gets connection.blocked and connection.unblocked, and the log names it"""
+    with crowded(Amqp091, 7, 7 * MIB) as (node, publishes, resume), kit.connected(node) as late:
+        announce(late, 1, 7 * MIB)
+        kit.wait_for("connection.blocked", lambda: late.poll(0.05) or late.blocked)
+        kit.wait_for_log(node, "connection memory_wait")
+        finish(node, publishes, resume)
+        kit.wait_for("connection.unblocked", lambda: late.poll(0.05) or not late.blocked)
+        late.abort()
+
+
+@pytest.mark.long
+def test_publishers_to_a_failed_raft_group():
+    """Their messages exceed the memory, but a new publisher to another group gets its confirm, and no alarm is raised"""
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer's memory would raise the alarm")
+    settings = {"vm_memory_high_watermark.absolute": 160 * MIB, "heartbeat": 0, "cluster.replicas": 1}
+    with concurrent.futures.ThreadPoolExecutor(400) as pool, kit.cluster(settings=settings) as cluster, contextlib.ExitStack() as stack:
+        node, failing = cluster.nodes[:2]
+        Amqp091.declare(node, "target")
+        Amqp091.declare(failing, "lost")
+        assert cluster.leader("lost") is failing
+        crowd = [kit.connect(node, heartbeat=0) for _ in range(400)]
+        kit.kill(failing)
+        for client in crowd:
+            stack.callback(client.abort)
+            pool.submit(kit.publish, client, "lost", [bytes(400000)])
+        kit.wait_for("the crowd waits", lambda: memory_top(node)["publishers_waiting"] > 100)
+        Amqp091(node).publish(bytes(MIB))
+        assert "holds=uncommitted" in kit.read_log(node)
+        assert "alarm set" not in kit.read_log(node)
+        kit.start(cluster, failing)
+        with kit.connected(node) as client:
+            kit.publish(client, "lost", [b"again"])
 
 
 @for_each(PROTOCOLS)

@@ -108,7 +108,7 @@ def test_unfinished_messages(protocol):
         closed = [size for size, publish in zip(sizes, publishes) if publish.exception(kit.PATIENCE)]
         assert closed == [12 << 20] * 3
         wait_for_depth(node, "target", 2 * len(sizes) - 3)
-        kit.wait_for("the reasons", lambda: kit.read_log(node).count("unfinished messages keep the memory alarm on") == 3)
+        kit.wait_for("the reasons", lambda: kit.read_log(node).count("holds=input") == 3)
 
 
 @pytest.mark.long

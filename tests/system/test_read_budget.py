@@ -25,7 +25,7 @@ from resource_kit import peak_memory
 
 SIZE, READERS, GROWTH_MAX_MIB = 12 << 20, 30, 250
 NOT_COORDINATOR = 16
-SETTINGS = {"shards": 1, "vm_memory_high_watermark.absolute": 512 << 20}
+SETTINGS = {"shards": 1, "vm_memory_high_watermark.absolute": 256 << 20}
 BATCHES_IN_BUDGET = 3
 
 

@@ -96,7 +96,7 @@ def temporary_files(node):
                                     pytest.param("basic.get", marks=pytest.mark.long), pytest.param("stream", marks=pytest.mark.long)])
 def test_different_messages(source):
     """The messages of stuck workers move to files, so a new client gets its own, and the workers get theirs later"""
-    bodies = [bytes([number]) + BODY for number in range(10 if source == "stream" else 20)]
+    bodies = [bytes([number]) + BODY for number in range(20)]
     with small_node(250) as (node, client, stack):
         if source == "stream":
             kit.publish(client, "in", [*bodies, BODY], window=1)

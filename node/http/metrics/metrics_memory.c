@@ -64,7 +64,11 @@ bool scrape_memory_budgets(struct scrape *s, struct exposition *e)
     expose(&own, "memory_objects_limit_bytes", "gauge",
            "Memory of such objects at which refusals begin, or 0 without a limit", objects.limit_bytes);
     expose(&own, "memory_publishers_waiting", "gauge", "Connections that wait for memory to send a large message",
-           client_budgets_waiting(budgets));
+           client_budgets_waiting(budgets, USE_INPUT));
+    expose(&own, "memory_readers_waiting", "gauge", "Consumers and reads that wait for the memory of a large message",
+           client_budgets_waiting(budgets, USE_OUTPUT));
+    expose(&own, "memory_connections_closed_total", "counter", "Stuck connections that were closed because others needed their memory",
+           client_budgets_closed(budgets));
     expose(&own, "unread_files_bytes", "gauge",
            "Disk space of the temporary files with messages that clients have not read, or that links hold",
            atomic_load(&client_budgets_unread(budgets)->bytes));

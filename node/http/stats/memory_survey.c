@@ -86,13 +86,10 @@ static uint64_t share_of(uint64_t bytes, uint64_t resident, uint64_t counted)
 static uint64_t output_memory(const struct conn *conn)
 {
     const struct output_account *account = &conn->session.account;
-    uint64_t own = conn_output_size(conn), held = 0, resident = 0;
+    uint64_t own = conn_output_size(conn);
     if (!account->pool) return own;
-    for (int source = 0; source < OUTPUT_SOURCES; source++) {
-        held += account->bytes[source];
-        resident += account->pool->bytes[source];
-    }
-    return own - u64_min(conn->large_bytes, held) + share_of(held, resident, account->pool->held_bytes);
+    return own - u64_min(conn->large_bytes, account->bytes) +
+           share_of(account->bytes, account->pool->bytes, account->pool->held_bytes);
 }
 
 static void add_connection(struct shard *s, const struct shard_connection_info *info, void *arg)
@@ -257,7 +254,7 @@ json_t *memory_survey_here(struct http *h)
     struct object_memory objects = memory_of_objects(h);
     json_put(o, "object_bytes", json_number(objects.bytes));
     json_put(o, "object_limit", json_number(objects.limit_bytes));
-    json_put(o, "publishers_waiting", json_number(client_budgets_waiting(node_client_budgets(node))));
+    json_put(o, "publishers_waiting", json_number(client_budgets_waiting(node_client_budgets(node), USE_INPUT)));
     json_put(o, "connections", survey.connections);
     json_put(o, "queues", survey.queues);
     json_put(o, "vhosts", largest_of(&survey.vhosts));

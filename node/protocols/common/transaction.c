@@ -54,7 +54,7 @@ bool transaction_reserve(struct transaction *t, size_t size)
     }
     const struct principal *p = t->publisher->principal;
     if (!t->bytes) t->account = compatibility_has(access_topology(p), BEHAVIOUR_MEMORY_REFUSALS) ? p->account : NULL;
-    if (t->account && !object_account_reserve_transaction(t->account, size)) {
+    if (t->account && !object_reserve_transaction(p, size)) {
         t->lacks_memory = true;
         transaction_fail(t, TRANSACTION_NO_MEMORY);
         return false;

@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "base/memory_budget.h"
 #include "base/u64.h"
 #include "node/access/auth/auth.h"
 #include "router/compatibility.h"
@@ -12,7 +11,6 @@
 enum {
     SUSPECT_BYTES = 256 << 10, /* A connection or an application that holds less is not taken for a leak. */
     MEASURE_BYTES_MIN = 32 << 10,
-    TRANSACTION_STEP_BYTES = 64 << 10, /* A connection is judged whenever its transactions have grown by this much. */
     MESSAGE_DIVISOR = 3,               /* A message of this part of the memory fits under any watermark. */
     LOG_AGAIN_MS = 10000,
     SHOWN_NAME_MAX = 48,
@@ -41,6 +39,7 @@ static const struct {
     [OBJECT_CHANNEL] = {"channel", REFUSED_NOT_ALLOWED, OBJECT_CHANNEL_BYTES + OBJECT_PORT_BYTES},
     [OBJECT_CONSUMER] = {"consumer", REFUSED_PRECONDITION, OBJECT_CONSUMER_BYTES},
     [OBJECT_PUBLISHER] = {"publisher", REFUSED_PRECONDITION, OBJECT_LINK_BYTES},
+    [OBJECT_TRANSACTION] = {"transaction", REFUSED_PRECONDITION, 0},
     [OBJECT_QUEUE] = {"queue", REFUSED_PRECONDITION, 0},
     [OBJECT_EXCHANGE] = {"exchange", REFUSED_PRECONDITION, 0},
     [OBJECT_BINDING] = {"binding", REFUSED_PRECONDITION, 0},
@@ -87,7 +86,7 @@ static bool fits(const struct principal *p, const struct demand *d)
     return objects.is_small_client && d->user_bytes < b->memory->owner_min_bytes && access_tags(p) & AUTH_TAG_ADMINISTRATOR;
 }
 
-static enum rule_result refuse(const struct principal *p, const struct demand *d, struct refusal *refusal)
+static void report_refusal(const struct principal *p, const struct demand *d)
 {
     struct object_budget *b = p->account->budget;
     atomic_fetch_add(&b->totals->refusals[d->kind], 1);
@@ -95,6 +94,11 @@ static enum rule_result refuse(const struct principal *p, const struct demand *d
         b->log_at_ms = *b->now_ms + LOG_AGAIN_MS;
         b->log_refusal(b->log_arg, p, d->kind, d->user, d->user_bytes);
     }
+}
+
+static enum rule_result refuse(const struct principal *p, const struct demand *d, struct refusal *refusal)
+{
+    report_refusal(p, d);
     return rule_refuse(refusal, kinds[d->kind].code,
                        "no memory for another %s: too many %s of user '%.*s' (%llu KiB); %s unused ones, or raise "
                        "vm_memory_high_watermark",
@@ -217,25 +221,28 @@ enum rule_result object_admit(const struct principal *p, enum object_kind kind, 
 /* --- Transactions --- */
 
 /* A transaction of one message is never refused, however large that is. */
-bool object_account_reserve_transaction(struct object_account *a, uint64_t bytes)
+bool object_reserve_transaction(const struct principal *p, uint64_t bytes)
 {
-    struct object_totals *totals = a->budget->totals;
-    uint64_t steps = a->transaction_bytes / TRANSACTION_STEP_BYTES;
-    if (steps && (a->transaction_bytes + bytes) / TRANSACTION_STEP_BYTES > steps &&
-        atomic_load(&totals->transaction_bytes) >
-            memory_budget_bytes(atomic_load(&totals->watermark), MEMORY_TRANSACTIONS, 1) &&
-        object_memory_is_short(totals))
+    struct object_account *a = p->account;
+    const struct object_budget *b = a->budget;
+    uint64_t held = a->transaction_bytes;
+    if (!b->memory) return true;
+    if (held > b->memory->owner_min_bytes && held >= memory_account_allowance(b->memory, USE_TRANSACTIONS, *b->now_ms) &&
+        memory_account_is_short(b->memory, *b->now_ms)) {
+        report_refusal(p, &(struct demand){OBJECT_TRANSACTION, access_user(p), held, held});
         return false;
+    }
     a->transaction_bytes += bytes;
-    atomic_fetch_add(&totals->transaction_bytes, bytes);
+    memory_account_add(b->memory, USE_TRANSACTIONS, (int64_t)bytes);
     return true;
 }
 
 void object_account_release_transaction(struct object_account *a, uint64_t bytes)
 {
+    if (!a->budget->memory) return;
     CHECK(a->transaction_bytes >= bytes);
     a->transaction_bytes -= bytes;
-    atomic_fetch_sub(&a->budget->totals->transaction_bytes, bytes);
+    memory_account_add(a->budget->memory, USE_TRANSACTIONS, -(int64_t)bytes);
 }
 
 /* --- Queues, exchanges and bindings --- */

@@ -19,6 +19,7 @@ enum object_kind {
     OBJECT_CHANNEL,
     OBJECT_CONSUMER,
     OBJECT_PUBLISHER, /* Of AMQP 1.0 and the stream protocol. */
+    OBJECT_TRANSACTION,
     OBJECT_QUEUE,
     OBJECT_EXCHANGE,
     OBJECT_BINDING,
@@ -44,7 +45,7 @@ struct object_totals {
     uint64_t message_bytes_max; /* The node's total memory. */
     atomic_ullong watermark;    /* 0: nothing is refused. */
     atomic_uint queue_bytes;    /* This node's average part of the replicas of one queue. */
-    atomic_ullong client_bytes, transaction_bytes;
+    atomic_ullong client_bytes;
     atomic_ullong refusals[OBJECT_KINDS];
 };
 
@@ -84,9 +85,9 @@ uint64_t object_message_bytes_max(const struct object_totals *totals);
 /* Refuses a message that could never fit in the node's memory. Never waits. */
 enum rule_result object_check_message(const struct principal *p, uint64_t bytes, struct refusal *refusal);
 
-/* Counts bytes that a client's open transactions hold. Returns false instead if the client holds many, all transactions
- * exceed their share, and memory is short. They cannot wait, because their commits would be stuck behind them. */
-bool object_account_reserve_transaction(struct object_account *a, uint64_t bytes);
+/* Counts bytes that a client's open transactions hold. Returns false instead if memory is short, and they have
+ * reached the allowance. They cannot wait, because their commits would be stuck behind them. */
+bool object_reserve_transaction(const struct principal *p, uint64_t bytes);
 /* Gives such bytes back. It may follow object_account_close(). */
 void object_account_release_transaction(struct object_account *a, uint64_t bytes);
 /* Returns whether the node's resident memory is near its watermark. That takes a few system calls. Any thread. */

@@ -169,6 +169,7 @@ static void answer_oldest(struct stomp_session *s)
                         slice_str("A queue refused the message, for example because the queue is full.\n"));
     else stomp_put_receipt(&s->conn.output, id);
     conn_emit(&s->conn, start);
+    s->conn.late_reply_bytes += s->conn.output.size - start;
     r->sent += !refused;
 }
 

@@ -173,7 +173,7 @@ static void send_chunk(struct stream_session *s, uint8_t id, const struct range 
     if (conn_is_large(range->entries) && range->entries.size > conn_high_water(&s->conn))
         conn_put_body(
             &s->conn, 0,
-            output_hold_create(&s->conn.session.account, OUTPUT_READ, range->entries, u->reader.range.bytes.blob));
+            output_hold_create(&s->conn.session.account, range->entries, u->reader.range.bytes.blob));
     else buf_put_slice(b, range->entries);
     u->credit--;
     u->consumed += range->chunk.messages;

@@ -13,7 +13,6 @@ enum {
     PIECE_BYTES_MIN = 16 << 10,
     PIECE_BYTES_MAX = 256 << 10,
     RETRY_TICKS = 4, /* after a failed write */
-    CALM_TICKS = 4,  /* after which spilling counts as over */
 };
 
 struct pooled_body {
@@ -22,7 +21,6 @@ struct pooled_body {
     struct slice bytes;
     uint64_t key; /* 0: It is not in the map. */
     size_t holds;
-    enum output_source source;
     uint64_t tick; /* of its creation */
     struct list link;
     struct list users;
@@ -39,7 +37,7 @@ struct output_pool *output_pool_create(void)
 {
     struct output_pool *pool = mem_zalloc(sizeof *pool);
     pool->references = 1;
-    for (int i = 0; i < OUTPUT_SOURCES; i++) list_init(&pool->resident[i].bodies);
+    list_init(&pool->resident);
     return pool;
 }
 
@@ -51,23 +49,23 @@ void output_pool_destroy(struct output_pool *pool)
     mem_free(pool);
 }
 
-static bool matches(const struct pooled_body *body, enum output_source source, struct slice bytes)
+static bool matches(const struct pooled_body *body, struct slice bytes)
 {
-    if (body->source != source || body->bytes.size != bytes.size) return false;
+    if (body->bytes.size != bytes.size) return false;
     return body->bytes.data == bytes.data || slice_equal(body->bytes, bytes);
 }
 
 /* Most bodies differ at their ends, so only the others are hashed as a whole. Sets `key` to a free one, or to 0. */
-static struct pooled_body *find(struct output_pool *pool, enum output_source source, struct slice bytes, uint64_t *key)
+static struct pooled_body *find(struct output_pool *pool, struct slice bytes, uint64_t *key)
 {
     size_t sample = u64_min(bytes.size, SAMPLE_BYTES);
-    uint64_t start = hash_bytes(bytes.data, sample, bytes.size * OUTPUT_SOURCES + source);
+    uint64_t start = hash_bytes(bytes.data, sample, bytes.size);
     *key = hash_bytes(bytes.data + bytes.size - sample, sample, start) | 1;
     struct pooled_body *body = map_u64_get(&pool->by_hash, *key);
-    if (!body || matches(body, source, bytes)) return body;
+    if (!body || matches(body, bytes)) return body;
     *key = hash_bytes(bytes.data, bytes.size, *key) | 1;
     body = map_u64_get(&pool->by_hash, *key);
-    if (!body || matches(body, source, bytes)) return body;
+    if (!body || matches(body, bytes)) return body;
     *key = 0;
     return NULL;
 }
@@ -77,11 +75,10 @@ static bool lies_in(struct slice part, struct slice whole)
     return whole.size >= part.size && (uintptr_t)part.data - (uintptr_t)whole.data <= whole.size - part.size;
 }
 
-static struct pooled_body *find_or_add(struct output_pool *pool, enum output_source source, struct slice bytes,
-                                       struct blob *blob)
+static struct pooled_body *find_or_add(struct output_pool *pool, struct slice bytes, struct blob *blob)
 {
     uint64_t key = 0;
-    struct pooled_body *body = pool ? find(pool, source, bytes, &key) : NULL;
+    struct pooled_body *body = pool ? find(pool, bytes, &key) : NULL;
     if (body) return body;
     if (blob && lies_in(bytes, slice_of(blob->data, blob->size)) &&
         blob->size - bytes.size <= bytes.size / WASTE_PART) {
@@ -91,13 +88,13 @@ static struct pooled_body *find_or_add(struct output_pool *pool, enum output_sou
         bytes.data = blob->data;
     }
     body = mem_alloc(sizeof *body);
-    *body = (struct pooled_body){pool, blob, bytes, key, .source = source};
+    *body = (struct pooled_body){pool, blob, bytes, key};
     list_init(&body->users);
     if (!pool) return body;
     pool->references++;
-    pool->bytes[source] += blob->size;
-    body->tick = pool->resident[source].tick;
-    list_append(&pool->resident[source].bodies, &body->link);
+    pool->bytes += blob->size;
+    body->tick = pool->tick;
+    list_append(&pool->resident, &body->link);
     if (key) map_u64_set(&pool->by_hash, key, body);
     return body;
 }
@@ -112,17 +109,13 @@ static struct output_hold add_hold(struct pooled_body *body, struct output_accou
     return (struct output_hold){body, user, offset, size, false};
 }
 
-struct output_hold output_hold_create(struct output_account *account, enum output_source source, struct slice bytes,
-                                      struct blob *blob)
+struct output_hold output_hold_create(struct output_account *account, struct slice bytes, struct blob *blob)
 {
     const struct output_view *view = account->view && lies_in(bytes, account->view->bytes) ? account->view : NULL;
     CHECK(bytes.size);
-    struct pooled_body *body = view ? view->body : find_or_add(account->pool, source, bytes, blob);
-    if (body->source != OUTPUT_QUEUE) {
-        if (!account->bytes[body->source]) account->progress_ms = 0;
-        account->read_bytes += bytes.size;
-    }
-    account->bytes[body->source] += bytes.size;
+    struct pooled_body *body = view ? view->body : find_or_add(account->pool, bytes, blob);
+    account->read_bytes += bytes.size;
+    account->bytes += bytes.size;
     if (account->pool) account->pool->held_bytes += bytes.size;
     return add_hold(body, account, view ? view->offset + (size_t)(bytes.data - view->bytes.data) : 0, bytes.size);
 }
@@ -140,7 +133,7 @@ struct output_hold output_hold_split(struct output_hold *hold, size_t size)
 static void free_blob(struct pooled_body *body)
 {
     if (body->pool) {
-        body->pool->bytes[body->source] -= body->blob->size;
+        body->pool->bytes -= body->blob->size;
         list_remove(&body->link);
         if (body->key) map_u64_remove(&body->pool->by_hash, body->key);
     }
@@ -166,8 +159,8 @@ void output_hold_release(struct output_hold *hold)
     if (!body) return;
     struct output_pool *pool = body->pool;
     struct output_account *account = hold->user->account;
-    CHECK(account->bytes[body->source] >= hold->size);
-    account->bytes[body->source] -= hold->size;
+    CHECK(account->bytes >= hold->size);
+    account->bytes -= hold->size;
     account->file_holds -= body->file != NULL;
     list_remove(&hold->user->link);
     mem_free(hold->user);
@@ -228,46 +221,39 @@ size_t output_hold_piece_bytes(struct output_hold *hold)
 
 /* --- output_spill.h --- */
 
-/* The sources take turns. */
-static void write_next(struct output_pool *pool, unsigned first_source)
+static void write_next(struct output_pool *pool)
 {
-    for (unsigned i = 0; i < OUTPUT_SOURCES && pool->spill && !pool->writing; i++) {
-        unsigned source = (first_source + i) % OUTPUT_SOURCES;
-        struct resident_bodies *r = &pool->resident[source];
-        if (pool->bytes[source] <= r->keep_bytes || r->tick < r->retry_tick) continue;
-        struct pooled_body *oldest = LIST_ITEM(r->bodies.next, struct pooled_body, link);
-        if (r->tick <= oldest->tick + 1) continue;
-        if (pool->spill->write(pool->spill, pool, oldest->bytes, oldest->key | 1)) {
-            oldest->holds++;
-            pool->writing = oldest;
-        } else {
-            pool->has_spill_failed = true;
-            r->retry_tick = r->tick + RETRY_TICKS;
-        }
+    if (!pool->spill || pool->writing || pool->bytes <= pool->keep_bytes || pool->tick < pool->retry_tick) return;
+    struct pooled_body *oldest = LIST_ITEM(pool->resident.next, struct pooled_body, link);
+    if (pool->tick <= oldest->tick + 1) return;
+    if (pool->spill->write(pool->spill, pool, oldest->bytes, oldest->key | 1)) {
+        oldest->holds++;
+        pool->writing = oldest;
+    } else {
+        pool->has_spill_failed = true;
+        pool->retry_tick = pool->tick + RETRY_TICKS;
     }
 }
 
-void output_pool_spill(struct output_pool *pool, enum output_source source, uint64_t keep_bytes)
+void output_pool_spill(struct output_pool *pool, uint64_t keep_bytes)
 {
-    pool->resident[source].tick++;
-    pool->resident[source].keep_bytes = keep_bytes;
-    write_next(pool, source);
+    pool->tick++;
+    pool->keep_bytes = keep_bytes;
+    write_next(pool);
 }
 
 void output_pool_spilled(struct output_pool *pool, struct output_file *file)
 {
     struct pooled_body *body = pool->writing;
-    struct resident_bodies *r = &pool->resident[body->source];
     pool->writing = NULL;
     pool->has_spill_failed = !file;
     if (file) {
         free_blob(body);
         body->file = file;
         LIST_FOR(&body->users, link) LIST_ITEM(link, struct body_user, link)->account->file_holds++;
-        r->calm_tick = r->tick + CALM_TICKS;
-        write_next(pool, body->source + 1);
+        write_next(pool);
     } else {
-        r->retry_tick = r->tick + RETRY_TICKS;
+        pool->retry_tick = pool->tick + RETRY_TICKS;
     }
     release_body(body);
 }
@@ -275,9 +261,4 @@ void output_pool_spilled(struct output_pool *pool, struct output_file *file)
 bool output_pool_can_spill(const struct output_pool *pool)
 {
     return pool->spill && !pool->has_spill_failed;
-}
-
-bool output_pool_is_spilling(const struct output_pool *pool, enum output_source source)
-{
-    return pool->resident[source].tick < pool->resident[source].calm_tick;
 }

@@ -1,5 +1,5 @@
 /* The large bodies that a shard's clients have not read yet. Equal bodies are stored and counted once, whichever queue,
- * replica or conversion they come from. The budgets in node/queue/port decide whether there is room for another one.
+ * replica or conversion they come from. The memory account decides whether there is room for another one.
  *
  * Thread: the shard's. Only output_view_open() can fail. */
 #ifndef WARREN_NODE_QUEUE_CLIENT_OUTPUT_POOL_H
@@ -11,21 +11,15 @@
 
 enum { OUTPUT_COPIED_MAX = 64 << 10 }; /* Every protocol keeps a body with more bytes in the pool. */
 
-/* The budget that a body counts towards. */
-enum output_source { OUTPUT_READ, OUTPUT_RETAINED, OUTPUT_QUEUE, OUTPUT_SOURCES };
-
 struct output_pool {
     struct map_u64 by_hash;
-    uint64_t bytes[OUTPUT_SOURCES]; /* in memory */
-    uint64_t held_bytes;            /* of all accounts */
-    struct output_spill *spill;     /* See output_spill.h. It may be NULL. */
+    uint64_t bytes;             /* in memory */
+    uint64_t held_bytes;        /* of all accounts */
+    struct output_spill *spill; /* See output_spill.h. It may be NULL. */
     struct pooled_body *writing;
     bool has_spill_failed;
-    struct resident_bodies {
-        struct list bodies; /* The oldest come first. */
-        uint64_t keep_bytes;
-        uint64_t tick, retry_tick, calm_tick;
-    } resident[OUTPUT_SOURCES];
+    struct list resident; /* The oldest bodies come first. */
+    uint64_t keep_bytes, tick, retry_tick;
     size_t references;
     size_t senders;           /* connections that are in the middle of a body */
     size_t reader_high_water; /* bytes of output for each connection that reads stored messages */
@@ -34,13 +28,12 @@ struct output_pool {
 /* A session's use of the pool. A zeroed one works without a pool, and shares nothing. */
 struct output_account {
     struct output_pool *pool;
-    uint64_t bytes[OUTPUT_SOURCES];    /* of its holds */
-    uint64_t read_bytes;               /* of all holds that it has ever had, except those from queues */
-    uint64_t acked_bytes, progress_ms; /* as of the last progress that the read budget has seen */
-    size_t high_water;                 /* Lowers the configured mark, unless it is 0. */
-    const struct output_view *view;    /* of a file, while it is open */
-    uint32_t file_holds;               /* its holds on bodies in files */
-    bool has_lost_body;                /* A file was unreadable, so the connection has to end. */
+    uint64_t bytes;                 /* of its holds */
+    uint64_t read_bytes;            /* of all holds that it has ever had */
+    size_t high_water;              /* Lowers the configured mark, unless it is 0. */
+    const struct output_view *view; /* of a file, while it is open */
+    uint32_t file_holds;            /* its holds on bodies in files */
+    bool has_lost_body;             /* A file was unreadable, so the connection has to end. */
 };
 
 /* One session's reference to some bytes of a body. A zeroed one holds nothing. */
@@ -66,8 +59,7 @@ struct output_pool *output_pool_create(void);
 void output_pool_destroy(struct output_pool *pool);
 
 /* Returns a hold on bytes that equal `bytes`. If they lie in `blob`, which may be NULL, they may not need a copy. */
-struct output_hold output_hold_create(struct output_account *account, enum output_source source, struct slice bytes,
-                                      struct blob *blob);
+struct output_hold output_hold_create(struct output_account *account, struct slice bytes, struct blob *blob);
 /* Moves the first `size` bytes of a hold to a new one. */
 struct output_hold output_hold_split(struct output_hold *hold, size_t size);
 /* Releases and zeroes a hold. It may be repeated. */

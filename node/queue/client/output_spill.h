@@ -19,14 +19,12 @@ struct output_spill {
     void (*release)(struct output_file *file);
 };
 
-/* Spills the oldest bodies of `source`, one at a time, while they take more than `keep_bytes`. Call it at each tick; a
+/* Spills the oldest bodies, one at a time, while they take more than `keep_bytes`. Call it at each tick; a
  * body stays for at least one whole interval. */
-void output_pool_spill(struct output_pool *pool, enum output_source source, uint64_t keep_bytes);
+void output_pool_spill(struct output_pool *pool, uint64_t keep_bytes);
 /* Ends a write. `file` has the same bytes, or is NULL after a failure; the pool then pauses for some ticks. */
 void output_pool_spilled(struct output_pool *pool, struct output_file *file);
 /* Returns false if the pool has no files, or if its last write has failed. */
 bool output_pool_can_spill(const struct output_pool *pool);
-/* Returns true if a body of `source` has been spilled within the last few ticks. */
-bool output_pool_is_spilling(const struct output_pool *pool, enum output_source source);
 
 #endif

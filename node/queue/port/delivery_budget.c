@@ -1,8 +1,9 @@
 #include "node/queue/port/delivery_budget.h"
 
 #include "base/memory_budget.h"
+#include "base/memory_claim.h"
 #include "base/u64.h"
-#include "node/queue/client/output_spill.h"
+#include "node/queue/client/protocol.h"
 #include "node/queue/machine/get_limit.h"
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/machine/window.h"
@@ -21,8 +22,7 @@ enum {
     ASSURED_BYTES_MIN =
         256, /* The assured window is the budget divided by the number of windows, within these bounds. */
     ASSURED_BYTES_MAX = 32 << 10,
-    LARGE_BUDGETS = 4,            /* A large message is not copied to the output as a whole, so more of them fit. */
-    MODEST_PART = 16,             /* Messages up to this part of the budget go first, and have one more budget. */
+    WORKING_BYTES = 1 << 20,      /* A socket takes less than this from the node unless its client reads. */
     IDLE_MS = 1000,               /* in which a port has not used up its window */
     STUCK_MS = 50,                /* in which a client has not read what exceeds its window */
     READING_BYTES_MIN = 32 << 10, /* that a client must receive in either of these times to count as reading */
@@ -30,31 +30,33 @@ enum {
 
 struct delivery_window {
     struct port *port;
-    struct question *get; /* Set if this is no window, but the reservation of a basic.get. */
     struct delivery_budget *budget;
     struct command_window current;
     uint32_t assured;            /* the part of it that is not charged */
     uint32_t previous_bytes;     /* the largest window that the group may still use ... */
     uint64_t command_number;     /* ... until it has applied this command; 0 once it has */
-    uint32_t needed;             /* while it waits for the memory of a large message */
-    unsigned extra_budgets;      /* that this message may use */
+    struct memory_claim claim;   /* for a message that needs a larger window */
     uint64_t pooled, pooled_from; /* unread bytes in the pool, while the port's `received_bytes` is the second */
-    unsigned rank;                /* in the line, where the highest comes first */
-    bool is_for_one_message;     /* It has got that memory. */
+    bool is_for_one_message;     /* The window has the size of that message. */
     uint64_t charged;            /* to the budget */
     uint64_t used_from, used_ms; /* the port's `received_bytes` when it last used up or changed its window */
     uint64_t unread_ms;          /* since when it has unread deliveries and has not been seen reading, or 0 */
     uint64_t acked_bytes;        /* what its client had received at the last check */
     uint32_t declined_bytes;     /* of the first declined delivery, until the port asks for it again */
     uint64_t declined_up_to;     /* the number of the last one */
-    struct list charged_link, waiting_link, unread_link, declined_link;
+    struct list charged_link, claimed_link, unread_link, declined_link;
+};
+
+struct get_reservation {
+    struct memory_claim claim;
+    struct question *get;
+    struct port *port;
 };
 
 struct delivery_budget {
-    const uint64_t *pooled_bytes;
     uint64_t bytes, bytes_max, windows;
-    uint64_t moved_ms;            /* when a message last got room without an extra budget */
-    struct list charged, waiting; /* The oldest come first. */
+    struct list charged;          /* The oldest come first. */
+    struct list claimed;          /* the windows whose claims have been granted */
     struct list unread;           /* the windows with `unread_ms` */
     struct list declined;         /* those with `declined_bytes` */
     struct unacked_budget unacked;
@@ -68,9 +70,8 @@ static uint64_t most(uint64_t a, uint64_t b)
 void delivery_budget_open(struct broker *b)
 {
     struct delivery_budget *budget = b->ports->delivery_budget = mem_zalloc(sizeof *budget);
-    budget->pooled_bytes = &read_budget_pool(b)->bytes[OUTPUT_QUEUE];
     list_init(&budget->charged);
-    list_init(&budget->waiting);
+    list_init(&budget->claimed);
     list_init(&budget->unread);
     list_init(&budget->declined);
     delivery_budget_set_watermark(b, 0);
@@ -117,26 +118,25 @@ static uint64_t pooled_bytes(const struct delivery_window *w)
     return w->pooled_from == w->port->received_bytes ? w->pooled : 0;
 }
 
-static uint64_t used_bytes(const struct delivery_budget *budget)
+static struct memory_account *account_of(const struct delivery_window *w)
 {
-    return budget->bytes + *budget->pooled_bytes;
+    return &w->budget->unacked.account;
 }
 
 static bool is_working(const struct delivery_window *w)
 {
-    return w->port->channel && read_budget_is_working(w->port->channel->connection);
+    const struct broker_connection *c = w->port->channel ? w->port->channel->connection : NULL;
+    return c && !c->session->account.bytes && read_budget_acked_bytes(c) >= WORKING_BYTES;
 }
 
 static uint64_t working_share(const struct delivery_budget *budget)
 {
-    uint64_t allowed = (LARGE_BUDGETS + 1) * budget->bytes_max; /* to the others, for large messages */
-    uint64_t used = budget->bytes + most(*budget->pooled_bytes, allowed) - allowed;
-    return u64_min((2 * budget->bytes_max - u64_min(used, 2 * budget->bytes_max)) / WORKING_PART, PORT_WINDOW_BYTES);
+    return u64_min((2 * budget->bytes_max - u64_min(budget->bytes, 2 * budget->bytes_max)) / WORKING_PART, PORT_WINDOW_BYTES);
 }
 
 static uint64_t free_share(const struct delivery_budget *budget)
 {
-    return u64_min((budget->bytes_max - u64_min(used_bytes(budget), budget->bytes_max)) / FREE_PART, PORT_WINDOW_BYTES);
+    return u64_min((budget->bytes_max - u64_min(budget->bytes, budget->bytes_max)) / FREE_PART, PORT_WINDOW_BYTES);
 }
 
 static uint32_t assured_bytes(const struct delivery_budget *budget)
@@ -157,7 +157,7 @@ static void charge(struct delivery_window *w, uint64_t bytes)
 static void recharge(struct delivery_window *w)
 {
     uint64_t bytes = most(most(w->current.bytes, w->previous_bytes), unread_bytes(w) - pooled_bytes(w));
-    charge(w, bytes > w->assured ? bytes : 0);
+    charge(w, bytes > most(w->assured, w->claim.bytes) ? bytes : 0);
 }
 
 /* The group forgets what it has asked for, and asks again if the new window is too small. */
@@ -181,15 +181,6 @@ static bool has_windows(const struct broker *b)
     return topology_level(b->params.topology) >= LEVEL_OF_VERSION_1_1;
 }
 
-static void repeat_get(struct delivery_window *w)
-{
-    struct question *q = w->get;
-    w->charged = w->needed;
-    w->budget->bytes += w->charged;
-    command_get_encode(port_write(w->port), q->queue_id, q->get_flags & ~GET_IF_SMALL);
-    question_on(q, w->port);
-}
-
 static void ask_for_declined(struct delivery_window *w)
 {
     w->declined_bytes = 0;
@@ -197,19 +188,21 @@ static void ask_for_declined(struct delivery_window *w)
     port_hello_soon(w->port);
 }
 
-/* The last message may exceed the budget, so that one of any size gets through. */
-static void serve_waiting(struct delivery_budget *budget)
+static void widen(struct memory_claim *claim)
 {
-    while (!list_empty(&budget->waiting)) {
-        struct delivery_window *w = LIST_ITEM(budget->waiting.next, struct delivery_window, waiting_link);
-        if (used_bytes(budget) >= (LARGE_BUDGETS + w->extra_budgets) * budget->bytes_max) return;
-        list_remove(&w->waiting_link);
-        if (!w->extra_budgets) budget->moved_ms = w->port->broker->now_ms;
-        if (w->get) repeat_get(w);
-        else set_window(w, w->needed, false);
-        if (w->declined_bytes) ask_for_declined(w);
-        w->is_for_one_message = true;
-    }
+    struct delivery_window *w = LIST_ITEM(claim, struct delivery_window, claim);
+    set_window(w, claim->bytes / OUTPUT_COPIES, false);
+    if (w->declined_bytes) ask_for_declined(w);
+    w->is_for_one_message = true;
+    list_remove(&w->claimed_link);
+    list_append(&w->budget->claimed, &w->claimed_link);
+}
+
+static void release_claim(struct delivery_window *w)
+{
+    memory_claim_release(account_of(w), &w->claim);
+    list_remove(&w->claimed_link);
+    recharge(w);
 }
 
 /* --- a port's window --- */
@@ -219,8 +212,9 @@ void delivery_window_open(struct port *p)
     if (p->window) return;
     struct delivery_window *w = p->window = mem_zalloc(sizeof *w);
     *w = (struct delivery_window){.port = p, .budget = p->broker->ports->delivery_budget, .used_ms = p->broker->now_ms};
+    w->claim = (struct memory_claim){.use = USE_OUTPUT, .granted = widen};
     list_init(&w->charged_link);
-    list_init(&w->waiting_link);
+    list_init(&w->claimed_link);
     list_init(&w->unread_link);
     list_init(&w->declined_link);
     budget_of(w)->windows++;
@@ -234,54 +228,34 @@ void delivery_window_close(struct port *p)
 {
     struct delivery_window *w = p->window;
     if (!w) return;
+    release_claim(w);
     charge(w, 0);
     budget_of(w)->windows--;
-    list_remove(&w->waiting_link);
     list_remove(&w->unread_link);
     list_remove(&w->declined_link);
     mem_free(w);
     p->window = NULL;
 }
 
-static bool is_modest(const struct delivery_window *w)
+/* A port that asks again gives its claim back first, so that it does not pass those that wait. */
+static void claim_window(struct delivery_window *w, uint32_t bytes)
 {
-    return w->needed <= budget_of(w)->bytes_max / MODEST_PART;
-}
-
-/* It has stopped, or it moves only as fast as the messages of stuck clients are written to files. */
-static bool is_line_slow(const struct broker *b)
-{
-    return b->now_ms >= b->ports->delivery_budget->moved_ms + IDLE_MS ||
-           output_pool_is_spilling(read_budget_pool(b), OUTPUT_QUEUE);
-}
-
-/* A client that has sent basic.get is waiting for the reply, so it is less likely to be stuck than a consumer. */
-static unsigned rank_of(unsigned extra_budgets, bool is_get)
-{
-    return 2 * extra_budgets + is_get;
-}
-
-static void wait_in_line(struct delivery_window *w, uint32_t bytes)
-{
-    struct list *waiting = &budget_of(w)->waiting, *behind = waiting;
-    w->needed = bytes;
-    if (!list_empty(&w->waiting_link)) return;
-    w->extra_budgets = is_modest(w);
-    /* While the line moves, new clients are not passed. */
-    bool may_pass = is_line_slow(w->port->broker);
-    w->extra_budgets += may_pass && is_working(w);
-    w->rank = rank_of(w->extra_budgets, may_pass && w->get);
-    while (behind->previous != waiting &&
-           LIST_ITEM(behind->previous, struct delivery_window, waiting_link)->rank < w->rank)
-        behind = behind->previous;
-    list_insert_before(behind, &w->waiting_link);
+    uint64_t wanted = (uint64_t)OUTPUT_COPIES * bytes;
+    if (w->claim.wanted_bytes >= wanted) return;
+    release_claim(w);
+    read_budget_charge_unread(w->port->broker);
+    if (memory_claim_request(account_of(w), &w->claim, wanted, w->port->broker->now_ms)) widen(&w->claim);
+    else if (w->is_for_one_message) set_window(w, 0, false);
 }
 
 void delivery_window_request(struct port *p, uint32_t bytes)
 {
-    if (delivery_window_has_declined(p)) return;
-    wait_in_line(p->window, bytes);
-    serve_waiting(budget_of(p->window));
+    if (!delivery_window_has_declined(p)) claim_window(p->window, bytes);
+}
+
+uint64_t delivery_window_claimed_bytes(const struct port *p)
+{
+    return p->window && unread_bytes(p->window) ? p->window->claim.bytes / OUTPUT_COPIES : 0;
 }
 
 void delivery_window_note_pooled(struct port *p, uint64_t bytes)
@@ -299,10 +273,14 @@ static bool fits_window(const struct delivery_window *w, uint32_t bytes)
 }
 
 /* Small messages cannot move to files, so they must leave a part of the second budget to the clients that read. */
-static bool fits_budget(const struct delivery_budget *budget, uint32_t bytes)
+static bool fits_budget(const struct delivery_window *w, uint32_t bytes)
 {
-    if (bytes > OUTPUT_COPIED_MAX) return used_bytes(budget) < LARGE_BUDGETS * budget->bytes_max;
-    return budget->bytes < 3 * budget->bytes_max / 2;
+    if (bytes <= OUTPUT_COPIED_MAX) return w->budget->bytes < 3 * w->budget->bytes_max / 2;
+    struct memory_claim claim = {.use = USE_OUTPUT}; /* The body is about to move to the pool. */
+    read_budget_charge_unread(w->port->broker);
+    bool fits = memory_claim_try(account_of(w), &claim, bytes, w->port->broker->now_ms);
+    memory_claim_release(account_of(w), &claim);
+    return fits;
 }
 
 /* Such a port must not wait for the memory that it holds itself. */
@@ -310,7 +288,7 @@ static bool has_reserved_get(const struct port *p)
 {
     LIST_FOR(&p->questions, link) {
         const struct question *q = LIST_ITEM(link, struct question, port_link);
-        if (q->reservation && q->reservation->charged) return true;
+        if (q->reservation && q->reservation->claim.bytes) return true;
     }
     return false;
 }
@@ -320,15 +298,15 @@ static void retry_declined(struct delivery_window *w)
 {
     if (!port_is_synced(w->port)) return;
     if (has_reserved_get(w->port) || (!unread_bytes(w) && fits_window(w, w->declined_bytes))) ask_for_declined(w);
-    else if (!unread_bytes(w)) wait_in_line(w, w->declined_bytes);
+    else if (!unread_bytes(w)) claim_window(w, w->declined_bytes);
     else if (!list_empty(&w->port->questions))
-        wait_in_line(w, (uint32_t)most(unread_bytes(w) + w->declined_bytes, PORT_WINDOW_BYTES));
+        claim_window(w, (uint32_t)most(unread_bytes(w) + w->declined_bytes, PORT_WINDOW_BYTES));
 }
 
 static bool must_decline(const struct delivery_window *w, const struct effect *e)
 {
     const struct port *p = w->port;
-    if (fits_window(w, e->content.size) || fits_budget(budget_of(w), e->content.size)) return false;
+    if (fits_window(w, e->content.size) || fits_budget(w, e->content.size)) return false;
     bool is_next = e->dseq == p->in_hand + 1 || e->dseq <= p->retold;
     return is_next && e->consumer && has_windows(p->broker) && !has_reserved_get(p);
 }
@@ -361,7 +339,22 @@ static void grow_if_used(struct delivery_window *w)
     uint64_t share = free_share(budget_of(w)), spare = working_share(budget_of(w));
     if (spare > most(share, (uint64_t)2 * w->current.bytes) && is_working(w)) share = spare;
     uint64_t bytes = u64_min((uint64_t)GROWTH_FACTOR * w->current.bytes, share);
-    if (bytes > w->current.bytes) set_window(w, bytes, false);
+    if (bytes <= w->current.bytes) return;
+    if (!w->claim.wanted_bytes) release_claim(w);
+    set_window(w, bytes, false);
+}
+
+static bool must_make_way(struct delivery_window *w)
+{
+    return w->is_for_one_message && memory_claims_waiting(account_of(w), USE_OUTPUT);
+}
+
+/* The claim covers the larger window, and then whatever the pool does not count of its message. */
+static void end_claim_if_unused(struct delivery_window *w)
+{
+    if (!w->claim.bytes || w->is_for_one_message || w->command_number) return;
+    if (unread_bytes(w) - pooled_bytes(w) <= most(w->current.bytes, w->claim.bytes / OUTPUT_COPIES / 2)) release_claim(w);
+    else memory_claim_note_resident(account_of(w), &w->claim, w->claim.bytes);
 }
 
 static void note_unread(struct delivery_window *w)
@@ -397,11 +390,11 @@ void delivery_window_update(struct port *p)
                has_stopped_reading(w, STUCK_MS)) {
         set_window(w, 0, true);
     } else if (!w->command_number) {
-        if (w->is_for_one_message && !list_empty(&budget->waiting)) set_window(w, 0, false);
+        if (must_make_way(w)) set_window(w, 0, false);
         else grow_if_used(w);
     }
+    end_claim_if_unused(w);
     if (w->declined_bytes) retry_declined(w);
-    serve_waiting(budget);
 }
 
 /* Otherwise each stuck client would get a default window as soon as its queue is about to lose messages. */
@@ -414,44 +407,31 @@ static void pause_stuck(struct delivery_budget *budget)
     }
 }
 
-/* Clients that read pass those that may be stuck, once the line has stopped. */
-static void promote_working(struct broker *b, struct delivery_budget *budget)
+static void shrink(struct delivery_window *w, uint64_t bytes)
 {
-    if (!is_line_slow(b)) return;
-    LIST_FOR_SAFE(&budget->waiting, link) {
-        struct delivery_window *w = LIST_ITEM(link, struct delivery_window, waiting_link);
-        if (w->rank >= rank_of(is_modest(w) + is_working(w), w->get)) continue;
-        list_remove(link);
-        wait_in_line(w, w->needed);
-    }
+    if (!w->command_number && port_is_synced(w->port)) set_window(w, bytes, false);
 }
 
-bool delivery_budget_is_memory_short(const struct broker *b)
+static bool is_idle(const struct delivery_window *w)
 {
-    return memory_account_is_short(memory_account_of(b), b->now_ms);
-}
-
-void delivery_budget_flush(struct broker *b)
-{
-    serve_waiting(b->ports->delivery_budget);
+    return w->port->broker->now_ms - w->used_ms >= IDLE_MS;
 }
 
 void delivery_budget_tick(struct broker *b)
 {
     struct delivery_budget *budget = b->ports->delivery_budget;
     LIST_FOR_SAFE(&budget->declined, link) retry_declined(LIST_ITEM(link, struct delivery_window, declined_link));
-    promote_working(b, budget);
-    serve_waiting(budget);
-    unsigned kept_budgets = list_empty(&budget->waiting) ? LARGE_BUDGETS + 2 : 1;
-    if (*budget->pooled_bytes && delivery_budget_is_memory_short(b)) kept_budgets = 0;
-    output_pool_spill(read_budget_pool(b), OUTPUT_QUEUE, kept_budgets * budget->bytes_max);
     pause_stuck(budget);
-    if (used_bytes(budget) < budget->bytes_max / 2 || !has_windows(b)) return;
+    LIST_FOR_SAFE(&budget->claimed, link) {
+        struct delivery_window *w = LIST_ITEM(link, struct delivery_window, claimed_link);
+        if (must_make_way(w)) shrink(w, 0);
+        else if (w->is_for_one_message && is_idle(w)) shrink(w, unread_bytes(w) ? 0 : free_share(budget));
+        end_claim_if_unused(w);
+    }
+    if (budget->bytes < budget->bytes_max / 2 || !has_windows(b)) return;
     LIST_FOR(&budget->charged, link) {
         struct delivery_window *w = LIST_ITEM(link, struct delivery_window, charged_link);
-        bool is_idle = b->now_ms - w->used_ms >= IDLE_MS || (w->is_for_one_message && !list_empty(&budget->waiting));
-        bool is_reducible = w->current.bytes > most(w->assured, assured_bytes(budget));
-        if (is_idle && is_reducible && !w->command_number && port_is_synced(w->port)) set_window(w, 0, false);
+        if (is_idle(w) && w->current.bytes > most(w->assured, assured_bytes(budget))) shrink(w, 0);
     }
 }
 
@@ -459,31 +439,38 @@ void delivery_budget_tick(struct broker *b)
 
 bool delivery_get_must_reserve(const struct broker *b)
 {
-    return free_share(b->ports->delivery_budget) < PORT_WINDOW_BYTES && has_windows(b);
+    const struct delivery_budget *budget = b->ports->delivery_budget;
+    uint64_t used = budget->bytes + read_budget_pool(b)->bytes + memory_account_of(b)->held_bytes[USE_OUTPUT];
+    return used + ((uint64_t)FREE_PART * PORT_WINDOW_BYTES) > budget->bytes_max && has_windows(b);
+}
+
+static void repeat_get(struct memory_claim *claim)
+{
+    struct question *q = LIST_ITEM(claim, struct get_reservation, claim)->get;
+    struct port *p = LIST_ITEM(claim, struct get_reservation, claim)->port;
+    command_get_encode(port_write(p), q->queue_id, q->get_flags & ~GET_IF_SMALL);
+    question_on(q, p);
 }
 
 void delivery_get_reserve(struct question *q, uint32_t bytes)
 {
     if (q->reservation) return; /* A new leader has repeated the reply. */
-    struct delivery_window *w = q->reservation = mem_alloc(sizeof *w);
-    *w = (struct delivery_window){.port = q->port, .get = q, .budget = q->broker->ports->delivery_budget};
-    list_init(&w->waiting_link);
-    wait_in_line(w, bytes);
-    serve_waiting(w->budget);
+    struct get_reservation *r = q->reservation = mem_alloc(sizeof *r);
+    *r = (struct get_reservation){{.use = USE_OUTPUT, .granted = repeat_get}, q, q->port};
+    read_budget_charge_unread(q->broker);
+    if (memory_claim_request(memory_account_of(q->broker), &r->claim, (uint64_t)OUTPUT_COPIES * bytes, q->broker->now_ms))
+        repeat_get(&r->claim);
 }
 
 bool delivery_get_waits(const struct question *q)
 {
     if (q->port && q->port->window && q->port->window->declined_bytes && port_is_synced(q->port)) return true;
-    return q->reservation && !q->reservation->charged;
+    return q->reservation && !q->reservation->claim.bytes;
 }
 
 void delivery_get_release(struct question *q)
 {
-    struct delivery_window *w = q->reservation;
-    if (!w) return;
-    w->budget->bytes -= w->charged;
-    list_remove(&w->waiting_link);
-    mem_free(w);
+    if (q->reservation) memory_claim_release(memory_account_of(q->broker), &q->reservation->claim);
+    mem_free(q->reservation);
     q->reservation = NULL;
 }

@@ -4,8 +4,8 @@
  * messages for a client that does not read stay on disk. A window grows while its client reads all of it, and shrinks
  * while it is idle and memory is short. Every port keeps a small window for small messages.
  *
- * A large body counts once, in the shard's pool (node/queue/client/output_pool.h), from when it has arrived. A part of
- * the budget is only for clients that have shown that they read.
+ * A part of the budget is only for clients that have shown that they read. A message that exceeds its window claims memory
+ * (base/memory_claim.h), and a large body counts once, in the shard's pool (node/queue/client/output_pool.h).
  *
  * A queue that is about to lose messages delivers them beyond the window. If the budget has no room, the port declines
  * them: they stay unacknowledged in their queue, and the port later asks for them with a HELLO, as if they had been lost.
@@ -28,11 +28,7 @@ void delivery_budget_close(struct broker *b);
 void delivery_budget_set_watermark(struct broker *b, uint64_t watermark);
 /* For simulations, whose messages are small: sets the budget itself. */
 void delivery_budget_set_bytes(struct broker *b, uint64_t bytes);
-/* Returns true if the node is near its memory watermark, so that unread bodies could keep an alarm on. */
-bool delivery_budget_is_memory_short(const struct broker *b);
-/* Gives the room of bodies that clients have read to waiting messages. */
-void delivery_budget_flush(struct broker *b);
-/* Shrinks idle windows while memory is short. */
+/* Shrinks the windows that are idle, or whose memory others wait for. */
 void delivery_budget_tick(struct broker *b);
 
 /* Reserves the port's window. Call it before each consumer is attached. */
@@ -50,6 +46,9 @@ void delivery_window_note_pooled(struct port *p, uint64_t bytes);
 bool delivery_window_accepts(struct port *p, const struct effect *delivery);
 /* Returns true until the port has got all deliveries that it has declined. No reply may pass them; the leader repeats it. */
 bool delivery_window_has_declined(const struct port *p);
+
+/* Returns the size of an unread message for which the port holds a claim, or 0. */
+uint64_t delivery_window_claimed_bytes(const struct port *p);
 
 /* Returns true if basic.get needs a reservation for a large message. */
 bool delivery_get_must_reserve(const struct broker *b);

@@ -44,7 +44,8 @@ static enum pace_lane lane_of(uint32_t size)
 static void post(struct port *p, struct blob *chunk)
 {
     enum pace_lane lane = lane_of(chunk->size);
-    p->pace.count++;
+    uint64_t last = p->sent[(p->sent_head + p->pace.count++) & (p->sent_capacity - 1)].last;
+    if (last > p->posted_up_to) p->posted_up_to = last;
     p->pace.posted[lane] += chunk->size;
     p->broker->ports->paces[p->pace.node].posted[lane] += chunk->size;
     port_post_chunk(p, chunk);

@@ -60,7 +60,6 @@ void backend_read_retained(void *self, struct backend_channel *c, uint32_t group
     }
     struct page_reader *r = ask(c, RETAINED_ID, group);
     r->request = blob_copy(what.data, what.size);
-    r->base.claim.is_retained = true;
 }
 
 void backend_browse(void *self, struct backend_channel *c, uint32_t id, uint32_t group, uint64_t queue, uint64_t from)

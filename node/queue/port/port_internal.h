@@ -85,6 +85,7 @@ struct port {
     port_confirmed_cb confirmed;     /* PORT_OF_DEAD_LETTERS */
     void *confirmed_arg;
     uint64_t last_number;     /* of the last command written */
+    uint64_t posted_up_to;    /* No leader can have a later command. */
     uint64_t last_settlement; /* The number of the last command that settles deliveries or stores an offset. */
     uint64_t applied;
     uint64_t in_hand;  /* dseq of the last delivery taken */
@@ -175,6 +176,8 @@ struct broker_connection {
     void *touched_arg;
     void (*quota_changed)(void *arg); /* See quota_watch(). */
     uint64_t (*acked_bytes)(void *arg); /* See read_budget_watch(). It may be NULL. */
+    struct read_hold *request_hold;     /* for the parts of its current request (read_budget.c) */
+    uint64_t read_claim_bytes;          /* of the results that it has not released or sent */
     bool may_free_keys;                 /* It has had a delivery with DELIVER_ACK_AT_ONCE. */
     bool is_over_quota;
     bool has_filled_outbox, awaits_outbox; /* It has just published to a full outbox; and is blocked for that. */
@@ -290,7 +293,7 @@ struct question {
     void (*done)(void *arg, const struct broker_changed *changed); /* broker_change() */
     void *done_arg;
     uint8_t get_flags;
-    struct delivery_window *reservation; /* of a GET for a large message */
+    struct get_reservation *reservation; /* of a GET for a large message */
     uint32_t reader;             /* SEEK */
     uint64_t owner;              /* owners.c: who has the queue; 0: not asked yet */
     uint64_t owner_asked;        /* what the answer will name */
@@ -424,7 +427,7 @@ struct ports {
     struct list deletion_watchers;      /* those with session_watches_deletions() */
     struct readers *readers;
     bool readers_look; /* queues were deleted: some may be theirs */
-    struct read_budget *read_budgets;
+    struct read_budget *read_budget;
     struct delivery_budget *delivery_budget;
     struct map_u64 owners;    /* token -> struct broker_connection */
     struct list owners_asked; /* struct mail: answered when the sockets were looked at */

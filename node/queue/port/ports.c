@@ -10,6 +10,7 @@
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
 #include "node/queue/port/unacked_budget.h"
+#include "node/queue/port/uncommitted.h"
 #include "router/members.h"
 #include "router/site.h"
 
@@ -83,6 +84,7 @@ void ports_tick(struct broker *b)
     binding_waits_tick(b);
     orphans_tick(b);
     closing_ports_tick(b);
+    uncommitted_tick(b);
     disk_credit_tick(b);
     admission_tick(b);
     commit_pace_tick(b);
@@ -100,15 +102,14 @@ void ports_flush(struct broker *b)
     owners_turn(b);
     events_turn(b);
     patience_turn(b);
+    read_budget_flush(b);
     memory_claims_serve(memory_account_of(b), b->now_ms);
-    delivery_budget_flush(b);
     while (!list_empty(dirty)) {
         struct port *p = LIST_ITEM(dirty->next, struct port, dirty_link);
         if (patience_takes(p)) continue;
         port_flush(p);
         patience_rides(b);
     }
-    read_budget_flush(b);
     readers_flush(b);
     admission_turn(b);
     disk_credit_flush(b);

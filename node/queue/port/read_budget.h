@@ -1,14 +1,13 @@
-/* Bounds the memory that the clients of a shard hold for reads of stored messages.
+/* Applies the memory account to the reads of stored messages, and to the large bodies that clients have not read.
  *
- * The size of a large result is known only when it arrives. If it does not fit, its owner drops it, and asks again when
- * room has been reserved. Its bodies then move to the shard's pool (node/queue/client/output_pool.h), where equal ones
- * count once. While others need room, consumers drop their results, and unread bodies move to files. If that is not
- * possible, connections that do not read are closed.
+ * The size of a large result is known only when it arrives. If its claim (base/memory_claim.h) has to wait, its owner drops
+ * it, and asks again after the grant. Its bodies then move to the shard's pool (node/queue/client/output_pool.h), where equal
+ * ones count once. A Kafka request cannot drop its parts, so they share one claim, which grows.
  *
- * Consumers of small messages never wait. The more there are, the less output each gets, and the oldest ranges are
- * dropped to make room for new ones. A Kafka request cannot drop its parts, so all but the smallest of them count.
+ * Results and unread bodies are caches. While they take more than is free, or others wait, consumers drop their results, and
+ * the bodies move to files.
  *
- * Retained MQTT messages have a budget of their own, because devices on slow networks hold them for minutes.
+ * Consumers of small messages never wait. They divide a window for their output.
  *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_PORT_READ_BUDGET_H
@@ -17,35 +16,43 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/list.h"
+
 struct blob;
 struct broker;
 struct broker_connection;
 
-/* Part of a reader, which sets the last six members. It must be released before the connection closes. */
+enum { OUTPUT_COPIES = 3 }; /* A message may be loaded, copied between threads, and converted. */
+
+/* Part of a reader, which sets the last five members. It must be released before the connection closes. */
 struct read_claim {
     struct read_hold *hold;
-    uint64_t ticket; /* Its place among those that wait, or 0. It is kept until a large result is admitted. */
-    unsigned expired_reservations;
+    struct list link;
+    uint64_t bytes;
+    bool awaits_result; /* It has not been admitted, and may have a reservation. */
     void (*ask_again)(void *arg);
     bool (*drop)(void *arg); /* Frees the result early, or returns false. It may be NULL. */
     void *arg;
     bool is_part_of_request; /* The connection keeps the results of such claims until all have arrived. */
-    bool is_retained;
     bool has_large_bodies; /* The result that is being admitted would add to the pool. */
 };
 
 void read_budget_open(struct broker *b);
 void read_budget_close(struct broker *b);
-/* Derives the budget from the node's memory watermark in bytes. 0 means that there is none. */
+/* Derives the window from the node's memory watermark in bytes. 0 means that there is none. */
 void read_budget_set_watermark(struct broker *b, uint64_t watermark);
-/* For simulations, whose messages are small: counts every range above `small_bytes` towards `bytes_max`. */
-void read_budget_set_bounds(struct broker *b, uint64_t small_bytes, uint64_t bytes_max);
-/* Frees the room of finished reads, and reserves it for waiting ones in the order of their arrival. */
+/* For simulations, whose messages are small: sets the window, and the size above which a range needs a claim. */
+void read_budget_set_bounds(struct broker *b, uint64_t small_bytes, uint64_t window_bytes);
+/* Tells the account what the pool holds. Call it before a claim for output is requested. */
+void read_budget_charge_unread(struct broker *b);
+/* Ends the claims of results that have been sent, and drops those that must make way. */
 void read_budget_flush(struct broker *b);
-/* Takes room back from consumers that keep others waiting, and closes connections that do not read. */
+/* Also moves unread bodies to files. */
 void read_budget_tick(struct broker *b);
 /* `acked_bytes` gets the argument of broker_connection_attach(), and returns how much the client has received in all. */
 void read_budget_watch(struct broker_connection *c, uint64_t (*acked_bytes)(void *arg));
+/* Returns that amount, or 0 if the connection is not watched. */
+uint64_t read_budget_acked_bytes(const struct broker_connection *c);
 /* Frees the room of a connection that is being destroyed. */
 void read_budget_forget(struct broker_connection *c);
 
@@ -55,8 +62,8 @@ struct output_pool *read_budget_pool(const struct broker *b);
 void read_budget_set_readers(struct broker *b, uint64_t channels);
 /* Returns the bytes that each of so many simultaneous reads should ask for. */
 uint64_t read_budget_share(const struct broker *b, uint64_t reads);
-/* Returns true if the client has received more than a socket takes unread, and has no large body left to read. */
-bool read_budget_is_working(const struct broker_connection *c);
+/* Returns the output that keeps other claims waiting until the client reads it, because it cannot move to files. */
+uint64_t read_budget_pinned_bytes(const struct broker_connection *c);
 
 /* Returns the size above which a result needs a reservation, or 0 if the claim has one or needs none. */
 uint32_t read_claim_limit(const struct read_claim *claim, const struct broker_connection *c);

@@ -15,11 +15,10 @@ enum { BLOCK_BYTES_MIN = 8 * STORE_READ_SIZE };                 /* Two readers c
 enum { PEER_BYTES_MIN = 32 << 20, PEER_BYTES_MAX = 256 << 20 }; /* The second is far below LINK_QUEUE_MAX. */
 
 /* Unsaved messages take no more than is free, and the other caches shrink in proportion. */
-void engine_set_unsaved_watermark(struct engine *e, uint64_t bytes, uint64_t free_bytes)
+void engine_fit_caches(struct engine *e, uint64_t free_bytes)
 {
     unsigned shards = e->broker->params.shard_count;
-    if (!bytes || bytes > e->memory_watermark) bytes = e->memory_watermark;
-    uint64_t caches = memory_budget_bytes(bytes, MEMORY_CACHES, shards);
+    uint64_t caches = memory_budget_bytes(e->memory_watermark, MEMORY_CACHES, shards);
     uint64_t unsaved = u64_min(caches / CACHE_UNSAVED, u64_max(free_bytes / shards, UNSAVED_BYTES_MIN));
     caches = unsaved * CACHE_UNSAVED;
     e->unsaved_max = u64_max(unsaved, UNSAVED_BYTES_MIN);
@@ -32,8 +31,8 @@ void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
 {
     if (bytes == e->memory_watermark) return;
     e->memory_watermark = bytes;
-    engine_set_unsaved_watermark(e, bytes, UINT64_MAX);
-    uint64_t peer = memory_budget_bytes(bytes, MEMORY_PEER, e->broker->params.shard_count);
+    engine_fit_caches(e, UINT64_MAX);
+    uint64_t peer = memory_budget_bytes(bytes, MEMORY_DELIVERIES, e->broker->params.shard_count);
     e->broker->peer_bytes_max = peer < PEER_BYTES_MIN ? PEER_BYTES_MIN : peer < PEER_BYTES_MAX ? peer : PEER_BYTES_MAX;
     fanout_set_watermark(e->broker, bytes);
     read_budget_set_watermark(e->broker, bytes);

@@ -8,9 +8,7 @@
 
 struct engine;
 
-/* Derives the budget from `bytes` if that is less than the watermark, until engine_set_memory_watermark() changes the
- * watermark. With 0, it derives from the watermark. The unsaved messages of all shards get at most `free_bytes`,
- * above a minimum, and the other caches follow in proportion. */
-void engine_set_unsaved_watermark(struct engine *e, uint64_t bytes, uint64_t free_bytes);
+/* Gives the unsaved messages of all shards at most `free_bytes`, above a minimum. The other caches follow in proportion. */
+void engine_fit_caches(struct engine *e, uint64_t free_bytes);
 
 #endif

@@ -1,6 +1,5 @@
 #include "node/runtime/shard/client_memory.h"
 
-#include "base/memory_budget.h"
 #include "base/u64.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/stream/listing.h"
@@ -9,31 +8,17 @@
 #include "node/queue/port/uncommitted.h"
 #include "node/queue/port/unread_files.h"
 #include "node/runtime/engine/unsaved_budget.h"
-#include "node/runtime/shard/input_pool.h"
 #include "node/runtime/shard/shard_internal.h"
+#include "node/runtime/shard/shed.h"
 #include "replication/log/log.h"
 #include "router/vhost_quota.h"
 
 enum {
     WATERMARK_MIN = 64 << 20,
-    UNRESERVED_BYTES = NET_READ_SIZE, /* One read can bring this much anyway. */
-    MEDIUM_BYTES_MAX = 2 << 20,       /* This covers the usual batches of small messages. */
-    TURNS_BYTES_MIN = 4 << 20,        /* of a shard */
-    SLOW_MS = 200,                    /* A message that takes longer to arrive makes way for those that wait. */
-    STALL_S = 10,
-    STALL_BYTES = 64 << 10, /* A client that sends less in that time has stopped. */
-};
-
-/* A message of unknown size moves from the first pool to the second, and a slow one to the third. None moves back.
- * The first two reserve whole messages, so that a crowd of fast clients does not fill them with parts. */
-enum { POOL_MEDIUM, POOL_LARGE, POOL_SLOW, POOLS };
-
-struct reservation {
-    struct input_claim claims[POOLS];
-    uint64_t received_bytes;
-    uint64_t slow_at_ms; /* 0 while it waits. */
-    unsigned stalled_s;
-    bool has_waited;
+    STEP_BYTES_MIN = 4 << 10,     /* So much is a part of what any connection costs. */
+    STEPS_DIVISOR = 8,            /* One step of each active connection takes this part of the room. */
+    MESSAGE_COPIES = 2,           /* A message is copied once on its way to the WAL. */
+    KEPT_BYTES_MAX = 2 << 20,     /* The buffers of a larger message are freed with its claim. */
 };
 
 struct client_budgets {
@@ -41,86 +26,17 @@ struct client_budgets {
     struct memory_totals memory;
     struct unread_totals unread;
     uint64_t configured_watermark;
-    atomic_ullong socket_bytes; /* what the kernel's buffers take from the budgets for messages */
-    struct input_pool pools[POOLS];
+    struct shed shed;
     struct shard_clients {
         struct object_budget objects;
-        struct list active; /* They have a reservation, or have sent something in this second. */
-        struct input_turns turns;
+        struct shed_watch shed;
+        struct list active; /* They have a claim, or have sent something in this second. */
+        unsigned active_count, last_active_count;
+        uint64_t room_bytes;
+        size_t step_bytes;
         unsigned over_allowance; /* connections with `has_many_replies` */
     } shards[];
 };
-
-/* --- Smaller messages --- */
-
-static struct client_memory *memory_of(struct input_client *c)
-{
-    return LIST_ITEM(c, struct client_memory, input);
-}
-
-static struct input_holding holding(struct input_client *c)
-{
-    const struct client_memory *m = memory_of(c);
-    const struct conn *conn = conn_of(m->session);
-    return (struct input_holding){.input_bytes = conn_unfinished_bytes(conn),
-                                  .missing_bytes = conn_missing_bytes(conn),
-                                  .uncommitted_bytes = broker_connection_uncommitted_bytes(m->broker),
-                                  .has_alarm = conn->alarm != NULL};
-}
-
-static bool is_consuming(struct input_client *c)
-{
-    struct session_channel_info channel;
-    struct stream_reader_info reader;
-    for (uint64_t at = 0; session_next_channel(memory_of(c)->session, &at, &channel);)
-        if (channel.unacked) return true;
-    return stream_next_reader(memory_of(c)->session, &(size_t){0}, &reader);
-}
-
-static bool may_interleave(struct input_client *c)
-{
-    const struct client_memory *m = memory_of(c);
-    struct session_channel_info channel;
-    uint64_t at = 0;
-    if (!m->interleaves || !session_next_channel(m->session, &at, &channel)) return false;
-    return session_next_channel(m->session, &at, &channel);
-}
-
-static size_t unread_bytes(struct input_client *c)
-{
-    return connection_unread_bytes(memory_of(c));
-}
-
-static void await_input(struct input_client *c, size_t bytes)
-{
-    connection_await_input(memory_of(c), bytes);
-}
-
-static void trim_input(struct input_client *c)
-{
-    conn_trim_input(conn_of(memory_of(c)->session));
-}
-
-static const struct input_client_ops input_ops = {.holding = holding,
-                                                  .is_consuming = is_consuming,
-                                                  .may_interleave = may_interleave,
-                                                  .unread_bytes = unread_bytes,
-                                                  .await = await_input,
-                                                  .trim = trim_input};
-
-/* Returns what the clients' objects and sockets leave of the watermark for their messages. A connection takes twice its memory
- * once it publishes, and a crowd can begin to do so at once. */
-static uint64_t spare_bytes(const struct client_budgets *b)
-{
-    uint64_t watermark = atomic_load(&b->totals.watermark);
-    return watermark - u64_min(2 * atomic_load(&b->totals.client_bytes) + atomic_load(&b->socket_bytes), watermark / 4 * 3);
-}
-
-static uint64_t turns_share_bytes(const struct client_budgets *b)
-{
-    uint64_t bytes = memory_budget_bytes(spare_bytes(b), MEMORY_TURNS, b->totals.shard_count);
-    return bytes > TURNS_BYTES_MIN ? bytes : TURNS_BYTES_MIN;
-}
 
 /* --- The node --- */
 
@@ -141,11 +57,6 @@ static uint64_t measure(const struct session *session)
     return bytes;
 }
 
-static void wake_shard(void *shard)
-{
-    wake_any(&((struct shard *)shard)->wake);
-}
-
 struct client_budgets *client_budgets_create(const struct node_settings *settings)
 {
     struct client_budgets *b = mem_zalloc(sizeof *b + settings->shard_count * sizeof b->shards[0]);
@@ -154,20 +65,20 @@ struct client_budgets *client_budgets_create(const struct node_settings *setting
     b->totals.message_bytes_max = settings->memory_total ? settings->memory_total : UINT64_MAX;
     atomic_init(&b->totals.queue_bytes, OBJECT_REPLICA_BYTES);
     b->configured_watermark = settings->memory_limit;
-    for (unsigned i = 0; i < POOLS; i++) input_pool_init(&b->pools[i], wake_shard);
     client_budgets_set_watermark(b, settings->memory_limit);
     for (unsigned i = 0; i < settings->shard_count; i++) {
         b->shards[i].objects = (struct object_budget){.totals = &b->totals, .measure = measure};
         list_init(&b->shards[i].active);
-        input_turns_init(&b->shards[i].turns, &input_ops);
-        b->shards[i].turns.share_bytes = turns_share_bytes(b);
+        b->shards[i].shed.shed = &b->shed;
+        list_init(&b->shards[i].shed.clients);
+        b->shards[i].room_bytes = MEMORY_UNLIMITED;
+        b->shards[i].step_bytes = NET_READ_SIZE;
     }
     return b;
 }
 
 void client_budgets_destroy(struct client_budgets *b)
 {
-    for (unsigned i = 0; i < POOLS; i++) input_pool_close(&b->pools[i]);
     mem_free(b);
 }
 
@@ -178,9 +89,6 @@ void client_budgets_set_watermark(struct client_budgets *b, uint64_t watermark)
         watermark = b->configured_watermark;
     if (watermark && watermark < WATERMARK_MIN) watermark = WATERMARK_MIN;
     atomic_store(&b->totals.watermark, watermark);
-    input_pool_set_limit(&b->pools[POOL_MEDIUM], memory_budget_bytes(watermark, MEMORY_INPUT, 2));
-    input_pool_set_limit(&b->pools[POOL_LARGE], memory_budget_bytes(watermark, MEMORY_INPUT, 2));
-    input_pool_set_limit(&b->pools[POOL_SLOW], memory_budget_bytes(watermark, MEMORY_UPLOADS, 1));
 }
 
 const struct object_totals *client_budgets_totals(const struct client_budgets *b)
@@ -198,11 +106,14 @@ struct unread_totals *client_budgets_unread(struct client_budgets *b)
     return &b->unread;
 }
 
-unsigned client_budgets_waiting(const struct client_budgets *b)
+unsigned client_budgets_waiting(const struct client_budgets *b, enum memory_use use)
 {
-    unsigned count = 0;
-    for (unsigned i = 0; i < POOLS; i++) count += atomic_load(&b->pools[i].waiter_count);
-    return count;
+    return atomic_load(&b->memory.waiters[use]);
+}
+
+uint64_t client_budgets_closed(const struct client_budgets *b)
+{
+    return atomic_load(&b->shed.closed_count);
 }
 
 static struct shard_clients *clients_of(struct shard *s)
@@ -240,30 +151,36 @@ unsigned shard_connections_over_allowance(struct shard *s)
 
 /* --- Unread replies --- */
 
+static struct memory_account *account_of(const struct client_memory *m)
+{
+    return memory_account_of(shard_broker(m->shard));
+}
+
 static void charge_replies(struct client_memory *m, uint64_t bytes)
 {
-    struct broker *broker = shard_broker(m->shard);
-    struct memory_account *account = memory_account_of(broker);
-    memory_account_charge(account, USE_REPLIES, account->held_bytes[USE_REPLIES] + bytes - m->reply_bytes);
+    struct memory_account *account = account_of(m);
+    memory_account_add(account, USE_REPLIES, (int64_t)(bytes - m->reply_bytes));
     m->reply_bytes = bytes;
     bool has_many = bytes > account->owner_min_bytes &&
                     bytes >= memory_account_allowance(account, USE_REPLIES, shard_now_ms(m->shard));
-    clients_of(m->shard)->over_allowance += (unsigned)has_many - (unsigned)m->has_many_replies;
+    m->clients->over_allowance += (unsigned)has_many - (unsigned)m->has_many_replies;
     m->has_many_replies = has_many;
     if (!has_many || m->has_logged_replies) return;
     struct session_info info;
     session_info(m->session, &info);
     m->has_logged_replies = true;
-    broker_note(broker, 1,
+    broker_note(shard_broker(m->shard), 1,
                 "connection replies_limited peer=\"%s\" user=%.*s bytes=%llu action=\"memory is short, so this "
                 "connection is not read until its client reads its replies and returned messages\"",
-                info.peer, (int)info.user.size, (const char *)info.user.data, (unsigned long long)bytes);
+                info.peer, SLICE_ARG(info.user), (unsigned long long)bytes);
 }
 
 /* Whatever has left is taken for replies, so only a client that does not read can collect many. */
 static void count_replies(struct client_memory *m, uint64_t added_bytes)
 {
-    const struct conn *conn = conn_of(m->session);
+    struct conn *conn = conn_of(m->session);
+    added_bytes = u64_max(added_bytes, conn->late_reply_bytes);
+    conn->late_reply_bytes = 0;
     uint64_t size = conn_output_size(conn);
     uint64_t end = conn_output_end(conn);
     uint64_t sent_up_to = u64_max(end - u64_min(end, size), m->replies_from);
@@ -278,134 +195,89 @@ void client_memory_note_replies(struct client_memory *m, uint64_t from)
     if (end > from) count_replies(m, end - from);
 }
 
-/* --- Large messages --- */
+/* --- Input --- */
 
-static struct input_pool *pool_of(const struct client_memory *m, unsigned pool)
+static bool is_link(const struct client_memory *m)
 {
-    return &node_client_budgets(m->shard->node)->pools[pool];
+    return !conn_of(m->session)->principal->account;
 }
 
-static unsigned current_pool(const struct reservation *r)
+static size_t step_bytes(const struct client_memory *m)
 {
-    if (r->claims[POOL_SLOW].wanted_bytes) return POOL_SLOW;
-    return r->claims[POOL_LARGE].wanted_bytes ? POOL_LARGE : POOL_MEDIUM;
+    return is_link(m) ? NET_READ_SIZE : m->clients->step_bytes;
 }
 
-static bool waits(const struct reservation *r)
+/* The step follows each connection that becomes active, so a crowd that begins at once cannot outrun the measurements. */
+static void divide_room(struct shard_clients *clients)
 {
-    return atomic_load(&r->claims[current_pool(r)].waits);
+    uint64_t count = u64_max(u64_max(clients->active_count, clients->last_active_count), 1);
+    clients->step_bytes = u64_min(u64_max(clients->room_bytes / STEPS_DIVISOR / count, STEP_BYTES_MIN), NET_READ_SIZE);
 }
 
-/* A full pool of slow messages keeps further ones in the other pools, so it can hold up anybody. */
-static bool holds_up_others(const struct client_memory *m)
+static size_t buffered_bytes(const struct conn *conn)
 {
-    unsigned pool = current_pool(m->reservation);
-    if (pool == POOL_SLOW) return client_budgets_waiting(node_client_budgets(m->shard->node)) > 0;
-    return atomic_load(&pool_of(m, pool)->waiter_count) > 0;
+    return conn->left_with_caller + fifo_rest(&conn->input).size;
 }
 
-static size_t unreserved_bytes(const struct client_memory *m)
+/* Returns the size of the messages or the frame that the session waits for, as far as it is known. */
+static size_t arriving_bytes(const struct conn *conn)
 {
-    return m->input.needs_reservation ? INPUT_FIRST_BYTES : UNRESERVED_BYTES;
+    return conn->has_work ? conn->expected_bytes : u64_max(conn->expected_bytes, buffered_bytes(conn));
 }
 
-static bool needs_reservation(const struct client_memory *m)
+static bool has_claim(const struct client_memory *m)
 {
-    return conn_of(m->session)->expected_bytes > unreserved_bytes(m);
+    return m->claim.bytes || m->claim.wanted_bytes;
 }
 
-/* In a jam, the crowd's next message must not take the reservation before this one is committed. */
-static bool is_held_back(const struct client_memory *m)
+/* The input of such a connection is discarded. */
+static bool is_leaving(const struct conn *conn)
 {
-    return (m->input.needs_reservation || broker_connection_congested(m->broker)) &&
-           broker_connection_uncommitted_bytes(m->broker) > unreserved_bytes(m);
+    return conn->phase > CONN_RUNNING || conn->skims || (conn->hung_up && conn->alarm);
 }
 
-/* An alarm also closes the window of an AMQP 1.0 client. A client that does not read is its own obstacle. */
-static bool is_obstructed(const struct client_memory *m)
+static void end_wait_notice(struct client_memory *m)
 {
-    const struct conn *conn = conn_of(m->session);
-    return waits(m->reservation) || m->shard->alarm_reason || broker_connection_congested(m->broker) ||
-           is_held_back(m) || engine_is_congested(m->shard->engine) || (conn->has_work && !conn_output_is_full(conn));
+    if (!conn_of(m->session)->waits_for_memory) return;
+    conn_note_memory_wait(conn_of(m->session), false);
+    connection_touch(m);
 }
 
-/* Returns what has arrived, rounded up to whole reads. */
-static uint64_t slow_claim_bytes(const struct conn *conn)
-{
-    return (conn_unfinished_bytes(conn) / UNRESERVED_BYTES + 1) * UNRESERVED_BYTES;
-}
-
-static void make_way_if_slow(struct client_memory *m)
+static void report_wait(struct client_memory *m)
 {
     struct conn *conn = conn_of(m->session);
-    struct reservation *r = m->reservation;
-    if (current_pool(r) == POOL_SLOW || !r->slow_at_ms || shard_now_ms(m->shard) < r->slow_at_ms) return;
-    if (conn->phase != CONN_RUNNING || conn->has_finished_message || !holds_up_others(m) || is_obstructed(m)) return;
-    if (!input_pool_try_claim(pool_of(m, POOL_SLOW), &r->claims[POOL_SLOW], slow_claim_bytes(conn))) return;
-    conn_trim_input(conn);
-    for (unsigned i = 0; i < POOL_SLOW; i++) input_pool_release(pool_of(m, i), &r->claims[i]);
+    struct session_info info;
+    if (!m->claim.wanted_bytes || conn->waits_for_memory || shard_now_ms(m->shard) < m->claim.since_ms + CONN_MEMORY_NOTICE_MS) return;
+    conn_note_memory_wait(conn, true);
+    connection_touch(m);
+    if (m->has_logged_wait) return;
+    m->has_logged_wait = true;
+    session_info(m->session, &info);
+    broker_note(shard_broker(m->shard), 1,
+                "connection memory_wait peer=\"%s\" user=%.*s bytes=%llu action=\"this connection is not read until there "
+                "is memory for its message; warrenctl memory_top shows who holds it\"",
+                info.peer, SLICE_ARG(info.user), (unsigned long long)arriving_bytes(conn));
 }
 
 static void release(struct client_memory *m)
 {
-    for (unsigned i = 0; m->reservation && i < POOLS; i++)
-        input_pool_release(pool_of(m, i), &m->reservation->claims[i]);
-    mem_free(m->reservation);
-    m->reservation = NULL;
-    m->input.needs_reservation = false;
-}
-
-static bool reserve(struct client_memory *m, uint64_t bytes)
-{
-    if (!m->reservation) {
-        m->reservation = mem_zalloc(sizeof *m->reservation);
-        for (unsigned i = 0; i < POOLS; i++)
-            m->reservation->claims[i] =
-                (struct input_claim){.wake_arg = m->shard, .is_proven = m->has_sent_large || i == POOL_SLOW};
-        client_memory_note_input(m, 0);
-    }
-    struct reservation *r = m->reservation;
-    struct conn *conn = conn_of(m->session);
-    if (waits(r)) return false;
-    make_way_if_slow(m);
-    unsigned pool = current_pool(r);
-    if (pool == POOL_SLOW) {
-        bytes = slow_claim_bytes(conn);
-        if (bytes > r->claims[pool].wanted_bytes) conn_trim_input(conn); /* A huge page takes more than has arrived. */
-    } else if (bytes > MEDIUM_BYTES_MAX) pool = POOL_LARGE;
-    if (bytes > r->claims[pool].wanted_bytes && !input_pool_claim(pool_of(m, pool), &r->claims[pool], bytes)) {
-        r->has_waited = true;
-        r->slow_at_ms = 0;
-        conn_trim_input(conn);
-        return false;
-    }
-    if (!r->slow_at_ms) r->slow_at_ms = shard_now_ms(m->shard) + SLOW_MS;
-    if (pool == POOL_LARGE) input_pool_release(pool_of(m, POOL_MEDIUM), &r->claims[POOL_MEDIUM]);
-    return true;
-}
-
-/* Returns false while the whole message is still in the input, or is more than flow control allows. */
-static bool finish(struct client_memory *m)
-{
-    struct conn *conn = conn_of(m->session);
-    const struct reservation *r = m->reservation;
-    if (is_held_back(m) || (!conn->expected_bytes && fifo_rest(&conn->input).size > UNRESERVED_BYTES)) return false;
-    if (r->has_waited || current_pool(r) != POOL_MEDIUM || m->input.needs_reservation) {
-        conn_trim_input(conn);
+    if (m->claim.bytes / MESSAGE_COPIES > KEPT_BYTES_MAX || step_bytes(m) < NET_READ_SIZE) {
+        conn_trim_input(conn_of(m->session));
         ports_trim_connection(m->broker);
     }
-    release(m);
-    m->has_sent_large = true;
-    return true;
+    memory_claim_release(account_of(m), &m->claim);
 }
 
-/* Such a session stops at its next frame, which it needs to see in order to send connection.blocked. */
-static bool blocks_itself(const struct conn *conn)
+/* Returns true while other channels have large parts, or a complete message is still in the input or beyond flow control. */
+static bool holds_message(const struct client_memory *m)
 {
-    return conn->alarm && conn_protocol_of(conn)->reads_in_place && !conn->gathers;
+    const struct conn *conn = conn_of(m->session);
+    if (m->interleaves && conn->expected_bytes > KEPT_BYTES_MAX && conn_unfinished_bytes(conn) > KEPT_BYTES_MAX) return true;
+    if (!conn->expected_bytes && conn->has_work && buffered_bytes(conn) > step_bytes(m)) return true;
+    return broker_connection_congested(m->broker) && broker_connection_uncommitted_bytes(m->broker) > step_bytes(m);
 }
 
-/* Bounds what one connection can hold as the overdraft of a pool. */
+/* Bounds what one connection can hold as the overdraft. */
 static enum rule_result check_size(const struct client_memory *m, struct refusal *refusal)
 {
     const struct conn *conn = conn_of(m->session);
@@ -419,80 +291,63 @@ static enum rule_result check_size(const struct client_memory *m, struct refusal
                        (unsigned long long)max);
 }
 
-/* The parts on other channels must stay reserved when one message is complete. */
-static bool holds_other_parts(const struct client_memory *m)
+/* Such a session stops at its next frame, which it needs to see in order to send connection.blocked. */
+static bool blocks_itself(const struct conn *conn)
 {
-    const struct conn *conn = conn_of(m->session);
-    return m->interleaves && conn->expected_bytes > MEDIUM_BYTES_MAX && conn_unfinished_bytes(conn) > MEDIUM_BYTES_MAX;
+    return conn->alarm && conn_protocol_of(conn)->reads_in_place && !conn->gathers && !conn->blocked;
 }
 
-static bool update_reservation(struct client_memory *m)
+/* Returns false while the connection waits for memory. */
+static bool update_claim(struct client_memory *m)
 {
     struct conn *conn = conn_of(m->session);
     struct refusal refusal;
     if (conn->phase <= CONN_RUNNING && check_size(m, &refusal) != RULE_DONE)
         connection_close_for_memory(m, refusal.code, refusal_reason(&refusal));
     /* A storage quota can block its vhost for days, and must not hold up the others. */
-    if (conn->phase > CONN_RUNNING || (conn->blocked && conn->alarm && vhost_quota_is_reason(conn->alarm))) {
-        if (m->reservation) conn_trim_input(conn);
-        release(m);
+    if (is_leaving(conn) || (conn->blocked && conn->alarm && vhost_quota_is_reason(conn->alarm))) {
+        if (m->claim.bytes) conn_trim_input(conn);
+        memory_claim_release(account_of(m), &m->claim);
         return true;
     }
-    if (m->reservation && conn->has_finished_message && !holds_other_parts(m) && !finish(m))
-        return !m->input.needs_reservation; /* A connection that is not read is checked again in every turn. */
-    conn->has_finished_message = false;
-    return !needs_reservation(m) || conn->hung_up || reserve(m, conn->expected_bytes) || blocks_itself(conn);
-}
-
-/* The input of such a connection is discarded. */
-static bool is_leaving(const struct conn *conn)
-{
-    return conn->phase > CONN_RUNNING || conn->skims || (conn->hung_up && conn->alarm);
+    size_t bytes = arriving_bytes(conn);
+    bool is_large = bytes > step_bytes(m);
+    if (has_claim(m) && (conn->has_finished_message || !is_large)) {
+        if (!m->claim.bytes || !holds_message(m)) release(m);
+        else if (!is_large) memory_claim_note_resident(account_of(m), &m->claim, m->claim.bytes / MESSAGE_COPIES);
+    }
+    if (!m->claim.bytes) conn->has_finished_message = false;
+    if (!is_large || conn->hung_up || m->is_broken) return true;
+    if (m->claim.wanted_bytes) return blocks_itself(conn);
+    if (conn->has_finished_message && broker_connection_congested(m->broker)) return true; /* Flow control stops it. */
+    client_memory_note_input(m, 0);
+    bool is_granted = memory_claim_request(account_of(m), &m->claim, MESSAGE_COPIES * bytes, shard_now_ms(m->shard));
+    memory_claim_note_resident(account_of(m), &m->claim, conn_unfinished_bytes(conn));
+    if (!is_granted) conn_trim_input(conn);
+    return is_granted || blocks_itself(conn);
 }
 
 bool client_memory_may_read(struct client_memory *m)
 {
     const struct conn *conn = conn_of(m->session);
     if (!conn) return true;
-    if (m->input.state != INPUT_READS && is_leaving(conn)) input_client_end_wait(&m->input);
-    if (!m->reservation && !needs_reservation(m)) m->input.needs_reservation = false;
-    else if (!update_reservation(m)) return false;
-    if (m->reply_bytes) count_replies(m, 0);
-    if (m->has_many_replies && !conn->hung_up && !is_leaving(conn)) return false;
+    size_t step = step_bytes(m);
+    if (has_claim(m) || arriving_bytes(conn) > step) {
+        bool has_memory = update_claim(m);
+        if (!m->claim.wanted_bytes) end_wait_notice(m);
+        if (!has_memory) return false;
+    }
+    if (m->reply_bytes || conn->late_reply_bytes) count_replies(m, 0);
     /* The socket would collect what follows a frame that waits. */
-    return !conn->has_work || !conn->left_with_caller || conn->hung_up || is_leaving(conn) || !m->input.turns ||
-           !input_turns_apply(m->input.turns);
+    bool is_full = conn->has_work && conn->left_with_caller >= step && step < NET_READ_SIZE;
+    return (!m->has_many_replies && !is_full) || conn->hung_up || is_leaving(conn);
 }
 
 size_t client_memory_read_size(struct client_memory *m, struct shard *s, size_t max)
 {
-    const struct conn *conn = conn_of(m->session);
-    if (!conn || conn->phase == CONN_LOGIN) return input_turns_apply(&clients_of(s)->turns) ? INPUT_ASSURED_BYTES : max;
-    if (!is_leaving(conn) && (!m->reservation || m->input.granted_bytes))
-        return input_client_read_size(&m->input, max, blocks_itself(conn), shard_now_ms(s));
-    input_client_end_wait(&m->input);
-    return max;
-}
-
-bool client_memory_turn(struct shard *s)
-{
-    struct input_turns *turns = &clients_of(s)->turns;
-    input_turns_serve(turns, shard_now_ms(s));
-    return turns->waiter_count > 0;
-}
-
-static void close_if_stalled(struct client_memory *m)
-{
-    const struct conn *conn = conn_of(m->session);
-    struct reservation *r = m->reservation;
-    /* A smaller message has its reservation only because it is slow. */
-    uint64_t least_bytes = conn->expected_bytes > UNRESERVED_BYTES ? STALL_BYTES : 1;
-    if (is_obstructed(m) || r->received_bytes >= least_bytes) r->received_bytes = r->stalled_s = 0;
-    else r->stalled_s++;
-    if (r->stalled_s >= STALL_S && conn->phase <= CONN_RUNNING && conn->principal->account && holds_up_others(m))
-        connection_close_for_memory(m, REFUSED_BY_SITE,
-                                    "a large message has stopped arriving, and other publishers wait for its memory; "
-                                    "reconnect and publish it again");
+    if (!m->session) return u64_min(clients_of(s)->step_bytes, max);
+    if (m->clients->step_bytes >= max || m->is_broken || is_leaving(conn_of(m->session))) return max;
+    return u64_min(u64_max(step_bytes(m), m->claim.bytes / MESSAGE_COPIES), max);
 }
 
 /* --- A connection --- */
@@ -500,36 +355,47 @@ static void close_if_stalled(struct client_memory *m)
 void client_memory_open(struct client_memory *m, struct shard *s, struct session *session,
                         struct broker_connection *broker, bool interleaves)
 {
-    *m = (struct client_memory){.shard = s, .session = session, .broker = broker, .interleaves = interleaves};
+    *m = (struct client_memory){
+        .shard = s, .session = session, .broker = broker, .clients = clients_of(s), .interleaves = interleaves};
     m->account = (struct object_account){.budget = shard_object_budget(s), .session = session};
+    m->claim.use = USE_INPUT;
     list_init(&m->active_link);
-    input_client_open(&m->input, &clients_of(s)->turns);
+    list_append(&m->clients->shed.clients, &m->link);
     conn_of(session)->principal->account = &m->account;
 }
 
 void client_memory_exempt_objects(struct client_memory *m)
 {
     conn_of(m->session)->principal->account = NULL;
-    input_client_close(&m->input);
+}
+
+static void deactivate(struct client_memory *m)
+{
+    m->clients->active_count -= !list_empty(&m->active_link);
+    list_remove(&m->active_link);
 }
 
 void client_memory_close(struct client_memory *m)
 {
     if (!m->session) return;
-    release(m);
+    memory_claim_release(account_of(m), &m->claim);
     if (m->reply_bytes) charge_replies(m, 0);
-    input_client_close(&m->input);
+    shed_forget(&m->clients->shed, m);
     object_account_close(&m->account);
-    list_remove(&m->active_link);
+    deactivate(m);
     m->session = NULL;
 }
 
 void client_memory_note_input(struct client_memory *m, size_t bytes)
 {
-    if (m->session) input_client_note(&m->input, bytes, shard_now_ms(m->shard));
-    if (m->reservation) m->reservation->received_bytes += bytes;
-    if (m->session && list_empty(&m->active_link)) list_append(&clients_of(m->shard)->active, &m->active_link);
+    m->received_bytes += bytes;
+    if (!m->session || !list_empty(&m->active_link)) return;
+    list_append(&m->clients->active, &m->active_link);
+    m->clients->active_count++;
+    divide_room(m->clients);
 }
+
+/* --- The shard --- */
 
 static void follow_cluster_size(struct shard *s)
 {
@@ -540,39 +406,30 @@ static void follow_cluster_size(struct shard *s)
 }
 
 /* Unsaved messages take no more than is free, so they move to disk before a client has to wait. */
-static void divide_spare_memory(struct shard *s)
+void client_memory_follow_free(struct shard *s)
 {
-    clients_of(s)->turns.share_bytes = turns_share_bytes(node_client_budgets(s->node));
-    engine_set_unsaved_watermark(s->engine, spare_bytes(node_client_budgets(s->node)),
-                                 memory_account_free_bytes(memory_account_of(shard_broker(s)), shard_now_ms(s)));
-}
-
-/* The bytes count twice, because a crowd fills its buffers much faster than checkpoints free memory. */
-void client_memory_follow_sockets(struct shard *s, uint64_t bytes)
-{
-    struct client_budgets *b = node_client_budgets(s->node);
-    uint64_t share = memory_budget_bytes(atomic_load(&b->totals.watermark), MEMORY_SOCKETS, 1);
-    atomic_store(&b->socket_bytes, 2 * (bytes - u64_min(bytes, 2 * share)));
-    divide_spare_memory(s);
+    struct memory_account *account = memory_account_of(shard_broker(s));
+    clients_of(s)->room_bytes = memory_claims_room_bytes(account, shard_now_ms(s));
+    divide_room(clients_of(s));
+    engine_fit_caches(s->engine, memory_account_free_bytes(account, shard_now_ms(s)));
 }
 
 void client_memory_second(struct shard *s)
 {
     struct client_budgets *b = node_client_budgets(s->node);
+    struct shard_clients *clients = clients_of(s);
     struct memory_account *account = memory_account_of(shard_broker(s));
     account->resident_bytes = process_resident_bytes;
     memory_account_join(account, &b->memory);
     memory_account_set_watermark(account, atomic_load(&b->totals.watermark));
-    struct input_turns *turns = &clients_of(s)->turns;
-    divide_spare_memory(s);
-    turns->is_memory_short = input_turns_apply(turns) && memory_account_is_short(account, shard_now_ms(s));
-    turns->is_closed = turns->is_memory_short && (s->alarm_reason || uncommitted_exceeds_budget(shard_broker(s)));
-    if (s->id == 0) follow_cluster_size(s);
-    LIST_FOR_SAFE(&clients_of(s)->active, link) {
+    clients->last_active_count = clients->active_count;
+    LIST_FOR_SAFE(&clients->active, link) {
         struct client_memory *m = LIST_ITEM(link, struct client_memory, active_link);
-        if (conn_of(m->session)->principal->account) object_account_measure(&m->account);
-        if (m->reservation) make_way_if_slow(m);
-        if (m->reservation) close_if_stalled(m);
-        else if (!conn_of(m->session)->has_work) list_remove(&m->active_link);
+        if (!is_link(m)) object_account_measure(&m->account);
+        report_wait(m);
+        if (!has_claim(m) && !conn_of(m->session)->has_work) deactivate(m);
     }
+    client_memory_follow_free(s);
+    if (s->id == 0) follow_cluster_size(s);
+    shed_second(&clients->shed, s);
 }

@@ -187,14 +187,12 @@ static size_t on_data(void *self, const uint8_t *data, size_t size)
 static size_t on_read_size(void *self, size_t max)
 {
     struct connection *c = self;
-    size_t size = c->hidden ? max : client_memory_read_size(&c->memory, c->shard, max);
-    if (!size) turn_soon(c->shard);
-    return size;
+    return c->hidden ? max : client_memory_read_size(&c->memory, c->shard, max);
 }
 
 static void on_broken(void *self)
 {
-    input_client_hurry(&((struct connection *)self)->memory.input);
+    ((struct connection *)self)->memory.is_broken = true;
 }
 
 static void note_withheld_bytes(struct connection *c)
@@ -207,6 +205,8 @@ static void on_progressed(void *self)
 {
     struct connection *c = self;
     if (!c->session) return;
+    /* Deliveries since the last write may have stopped at the mark, and write_one() could no longer tell. */
+    c->over_high_water |= !list_empty(&c->dirty_link);
     note_withheld_bytes(c);
     if (!conn_of(c->session)->auto_ack_count) return;
     conn_acknowledge_sent(conn_of(c->session));
@@ -630,7 +630,6 @@ void connections_write(struct shard *s)
         watch_deadline(c);
     }
     read_again(s);
-    if (client_memory_turn(s)) look_soon(s);
 }
 
 /* A client that says nothing at all is sent away without a line, as a probe would be. */
@@ -686,8 +685,7 @@ void connections_look(struct shard *s)
         uint64_t due_ms = c->linger_until_ms ? 0 : session_deadline_ms(c->session);
         if (due_ms < s->connections_at_ms) look_soon(s);
         if (due_ms > shard_now_ms(s)) continue;
-        if (!list_empty(&c->congested_link) || input_client_is_unheard(&c->memory.input) || c->graceful.pauses_input)
-            session_resume(c->session, shard_now_ms(s));
+        if (!list_empty(&c->congested_link) || c->graceful.pauses_input) session_resume(c->session, shard_now_ms(s));
         session_tick(c->session, shard_now_ms(s));
         touch(c);
     }
@@ -716,23 +714,6 @@ void connections_block(struct shard *s, const char *reason)
     }
 }
 
-void connections_shed(struct shard *s, bool (*chooses)(void *arg, size_t bytes), void *arg)
-{
-    LIST_FOR(&s->connections, link) {
-        struct connection *c = LIST_ITEM(link, struct connection, link);
-        if (c->closing || !c->session || session_state(c->session) != SESSION_OPEN) continue;
-        if (c->trusted) continue; /* A link's source may have dropped these messages already. */
-        size_t unfinished = conn_unfinished_bytes(conn_of(c->session));
-        if (!chooses(arg, unfinished + c->memory.reply_bytes)) continue;
-        session_close(c->session, 320,
-                      unfinished >= c->memory.reply_bytes
-                          ? "unfinished messages keep the memory alarm on; reconnect and publish them again"
-                          : "unread replies and returned messages keep the memory alarm on; reconnect and read them",
-                      shard_now_ms(s));
-        touch(c);
-    }
-}
-
 void connection_close_for_memory(struct client_memory *m, uint16_t code, const char *reason)
 {
     struct connection *c = LIST_ITEM(m, struct connection, memory);
@@ -740,14 +721,9 @@ void connection_close_for_memory(struct client_memory *m, uint16_t code, const c
     touch(c);
 }
 
-void connection_await_input(struct client_memory *m, size_t bytes)
+void connection_touch(struct client_memory *m)
 {
-    net_socket_await(LIST_ITEM(m, struct connection, memory)->socket, bytes);
-}
-
-size_t connection_unread_bytes(struct client_memory *m)
-{
-    return net_socket_unread_bytes(LIST_ITEM(m, struct connection, memory)->socket);
+    touch(LIST_ITEM(m, struct connection, memory));
 }
 
 void connections_close_all(struct shard *s, const char *why)

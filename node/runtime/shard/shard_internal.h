@@ -13,7 +13,6 @@
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/node.h"
 #include "node/runtime/shard/shard.h"
-#include "node/runtime/shard/shed.h"
 #include "node/runtime/shard/socket_memory.h"
 #include "node/sites/archive/writer/archive_lanes.h"
 #include "node/system/net/linger.h"
@@ -146,7 +145,6 @@ struct shard {
     struct freeing freeing;
     struct spill_files *spill_files;
     struct thrift thrift;
-    struct shed shed;
     uint8_t alarms[64]; /* by node */
     uint8_t disk_bounds
         [64]; /* by node; shard 0: clients may have 2^so many bytes under way for its disk's sake; 0: no bound */

@@ -2,6 +2,7 @@
 
 #include "base/memory_budget.h"
 #include "base/u64.h"
+#include "node/queue/port/unacked_budget.h"
 #include "node/runtime/shard/client_memory.h"
 #include "node/runtime/shard/shard_internal.h"
 
@@ -72,7 +73,10 @@ bool socket_memory_check(struct shard *s, void (*evict)(void *connection))
     net_buffer_budget_measure(budget, shard_now_ms(s));
     publish(&s->sockets);
     uint64_t held = socket_memory_held_bytes(s->node, NET_INPUT) + socket_memory_held_bytes(s->node, NET_OUTPUT);
-    client_memory_follow_sockets(s, held);
+    uint64_t own = budget->held_bytes[NET_INPUT] + budget->held_bytes[NET_OUTPUT];
+    for (unsigned i = 0; i < NET_DIRECTIONS; i++) own += atomic_load(&s->sockets.link_bytes[i]);
+    memory_account_charge(memory_account_of(shard_broker(s)), USE_SOCKETS, own);
+    client_memory_follow_free(s);
     uint64_t total = s->settings->memory_total, limit = total - total / MARGIN_DIVISOR;
     if (!budget->holder_count || !total) return budget->holder_count > 0;
     /* Reading the size takes several system calls, and without an alarm it is below the watermark. */

@@ -1,7 +1,7 @@
 /* Keeps the kernel's buffers for client sockets within the node's memory (node/system/net/socket_buffers.h).
  *
  * They are not resident memory of the process, so they raise no alarm, and blocking publishers would only fill them. They
- * reduce the node's other budgets instead (client_memory.h). If they still take the node close to the memory that it has, it
+ * lower what the memory account takes for free instead. If they still take the node close to the memory that it has, it
  * closes the connections that hold most.
  *
  * Thread: the shard's, unless stated. */

@@ -35,16 +35,17 @@ void thrift_second(struct shard *s)
 {
     struct thrift *t = &s->thrift;
     bool has_alarm = shard_alarms(s, s->settings->node) & ALARM_MEMORY;
-    if (has_alarm) {
+    struct memory_account *account = memory_account_of(shard_broker(s));
+    bool is_urgent = has_alarm || memory_account_total(account, USE_WANTED);
+    if (is_urgent) {
         engine_release_memory(s->engine);
         ports_trim(shard_broker(s));
         mem_trim_own_arena();
     }
     if (s->id != 0 || t->running || s->phase != SHARD_RUNNING) return;
-    if (!has_alarm && ++t->seconds % THRIFT_LOOK_S) return;
+    if (!is_urgent && ++t->seconds % THRIFT_LOOK_S) return;
     /* The account takes what the allocator keeps for used, so clients could wait for memory that nobody holds. */
-    struct memory_account *account = memory_account_of(shard_broker(s));
-    bool is_needed = has_alarm || memory_account_free_bytes(account, shard_now_ms(s)) < account->usable_bytes / 2;
+    bool is_needed = is_urgent || memory_account_free_bytes(account, shard_now_ms(s)) < account->usable_bytes / 2;
     if (!is_needed && is_busy(s)) return;
     if (is_needed || process_resident_bytes() >= t->left_bytes + THRIFT_GROWN_BYTES) t->rounds = THRIFT_ROUNDS;
     if (!t->rounds) return;

@@ -188,7 +188,6 @@ static void io_second(void *self)
     membership_second(self);
     spread_second(self);
     thrift_second(self);
-    shed_second(self);
     client_memory_second(self);
     spill_files_second(self);
 }

@@ -68,8 +68,7 @@ struct net_socket_events {
     /* Bytes arrived: returns how many were used; the rest is kept and given again, in front of the next bytes or on
      * net_socket_poke(). */
     size_t (*data)(void *self, const uint8_t *data, size_t size);
-    /* The socket is readable: returns how many bytes may be read, up to `max`. Before it returns 0, it must call
-     * net_socket_await(). NULL: `max`. */
+    /* The socket is readable: returns how many bytes may be read, from 1 to `max`. NULL: `max`. */
     size_t (*read_size)(void *self, size_t max);
     /* The socket has broken, and what the kernel still has is about to be read if that is allowed. May be NULL. */
     void (*broken)(void *self);
@@ -98,9 +97,6 @@ bool net_socket_flushed(const struct net_socket *s); /* nothing of what was hand
 /* Returns a bound for the bytes that have been taken from `out`, but that the peer could not read if the socket closed now. */
 size_t net_socket_withheld_bytes(const struct net_socket *s);
 void net_socket_read(struct net_socket *s, bool enabled);
-/* Reads only once the kernel has so many bytes, can take no more, or has seen the peer's end. 1 is normal, and SIZE_MAX
- * is never. It is independent of net_socket_read(). */
-void net_socket_await(struct net_socket *s, size_t bytes);
 /* Returns the bytes that the kernel has received, and that have not been read. */
 size_t net_socket_unread_bytes(const struct net_socket *s);
 /* The peer's end counts also while it is not read (see `hung_up`). For pauses that

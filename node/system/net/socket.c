@@ -147,24 +147,6 @@ void net_socket_read(struct net_socket *s, bool enabled)
     net_socket_watch(s);
 }
 
-void net_socket_await(struct net_socket *s, size_t bytes)
-{
-    if (s->closing) return;
-    /* TLS may have read most of a record that the owner has not seen yet. */
-    if (s->tls && bytes != SIZE_MAX) bytes = bytes > TLS_RECORD_BYTES_MAX ? bytes - TLS_RECORD_BYTES_MAX : 1;
-    int low_water = bytes < INT_MAX / 2 ? (int)bytes : 1;
-    /* The kernel grows its buffer just to this mark, and reports a buffer that is nearly full. So it first gets a higher one. */
-    if (low_water > 1) {
-        net_socket_allow_growth(s);
-        setsockopt(s->fd, SOL_SOCKET, SO_RCVLOWAT, &(int){2 * low_water}, sizeof(int));
-        net_socket_count_growth(s);
-    }
-    if (low_water > 1 || s->has_low_water) setsockopt(s->fd, SOL_SOCKET, SO_RCVLOWAT, &low_water, sizeof low_water);
-    s->has_low_water = low_water > 1;
-    s->awaits_owner = bytes == SIZE_MAX;
-    net_socket_watch(s);
-}
-
 size_t net_socket_unread_bytes(const struct net_socket *s)
 {
     int bytes = 0;
@@ -262,13 +244,13 @@ uint64_t net_socket_bytes_acked(const struct net_socket *s)
 /* TLS answers some messages by itself (an update of its keys): who asks and does not read is not heard any more. */
 static bool may_read(const struct net_socket *s)
 {
-    return s->read_enabled && !s->awaits_owner && s->kept.size < NET_KEPT_MAX &&
+    return s->read_enabled && s->kept.size < NET_KEPT_MAX &&
            !(s->tls && tls_ciphertext(s->tls)->size >= NET_TLS_OWED_MAX);
 }
 
 bool net_socket_is_paused(const struct net_socket *s)
 {
-    return !may_read(s) || s->has_low_water;
+    return !may_read(s);
 }
 
 void net_socket_watch(struct net_socket *s)
@@ -353,7 +335,6 @@ static void read_some(struct net_socket *s)
 {
     uint8_t buffer[NET_KEPT_MAX + NET_READ_SIZE];
     size_t size = s->kept.size, used = 0, allowed = net_socket_read_size(s, NET_READ_SIZE);
-    if (!allowed) return;
     if (size) memcpy(buffer, s->kept.data, size);
     ssize_t got = recv(s->fd, buffer + size, allowed, 0);
     if (got <= 0) {

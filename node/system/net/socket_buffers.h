@@ -1,5 +1,5 @@
 /* Bounds the kernel's buffers for a set of sockets. A container pays for them, and Linux lets each grow to several MiB.
- * See docs/internals/decisions/0048-memory-budget.md.
+ * See docs/internals/decisions/0063-memory-account.md.
  *
  * A receive buffer grows only while the budget has room. None is made smaller, because the kernel would then drop data
  * that it has invited. The unsent bytes of a socket are limited to a part of the budget that falls as more sockets write.

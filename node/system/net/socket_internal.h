@@ -32,7 +32,6 @@ struct net_socket {
     bool opened;     /* `opened` was called */
     bool wrote_part; /* a net_socket_write() waits for the kernel: `drained` is owed */
     bool read_enabled;
-    bool awaits_owner, has_low_water; /* net_socket_await() */
     bool minds_hangup; /* net_socket_mind_hangup() */
     bool hung_up;      /* `hung_up` was called */
     bool ended;        /* `ended` was called: neither read nor written any more */

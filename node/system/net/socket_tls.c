@@ -69,7 +69,6 @@ void net_socket_tls_read(struct net_socket *s)
 {
     uint8_t cipher[NET_TLS_READ_SIZE];
     size_t allowed = net_socket_read_size(s, sizeof cipher);
-    if (!allowed) return;
     ssize_t got = recv(s->fd, cipher, allowed, 0);
     if (got < 0 && (errno == EAGAIN || errno == EINTR)) return;
     if (got <= 0) {

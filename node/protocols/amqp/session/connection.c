@@ -227,22 +227,29 @@ void amqp_session_close(struct session *session, uint16_t reply_code, const char
     session_fail(s, reply_code, "%s", whole ? text + size + 3 : text);
 }
 
+static void tell_blocked(struct amqp_session *s, const char *reason)
+{
+    if (s->blocked_told || !s->hears_blocked) return;
+    s->blocked_told = true;
+    struct amqp_method m = amqp_method_of(AMQP_CONNECTION_BLOCKED);
+    m.connection_blocked.reason = slice_str(reason);
+    amqp_method_put(&s->conn.output, 0, &m);
+    s->conn.sent_frames++;
+}
+
 bool session_blocked(struct amqp_session *s)
 {
     if (!conn_blocks_publish(&s->conn)) return false;
-    if (s->blocked_told || !s->hears_blocked) return true;
-    s->blocked_told = true;
-    struct amqp_method m = amqp_method_of(AMQP_CONNECTION_BLOCKED);
-    m.connection_blocked.reason = slice_str(s->conn.alarm);
-    amqp_method_put(&s->conn.output, 0, &m);
-    s->conn.sent_frames++;
+    tell_blocked(s, s->conn.alarm);
     return true;
 }
 
+/* It also follows the connection's own wait for memory. */
 void amqp_session_alarm_changed(struct conn *conn)
 {
     struct amqp_session *s = amqp_of(&conn->session);
-    if (conn->alarm) return;
+    if (conn->waits_for_memory && conn->phase == CONN_RUNNING) tell_blocked(s, conn->alarm ? conn->alarm : "low on memory");
+    if (conn->alarm || conn->waits_for_memory) return;
     if (!s->blocked_told || s->conn.phase != CONN_RUNNING) return;
     s->blocked_told = false;
     struct amqp_method m = amqp_method_of(AMQP_CONNECTION_UNBLOCKED);

@@ -106,6 +106,7 @@ const struct conn_protocol amqp_protocol = {
     .put_body = put_body,
     .drained = amqp_session_drained,
     .alarm_changed = amqp_session_alarm_changed,
+    .memory_wait_changed = amqp_session_alarm_changed,
     .heartbeat = {heartbeat, sizeof heartbeat},
     .trim = trim,
     .trim_ms = SESSION_IDLE_MS,

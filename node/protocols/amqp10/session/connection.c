@@ -126,12 +126,6 @@ static size_t unfinished_bytes(const struct conn *conn)
     return c->partial_bytes + (c->blocked_by_alarm ? c->transaction_bytes : 0);
 }
 
-static size_t frame_bytes(const struct conn *conn)
-{
-    struct reader start = reader_of(fifo_rest(&conn->input));
-    return conn->phase == CONN_RUNNING ? reader_be32(&start) : 0;
-}
-
 static bool owes_replies(const struct conn *conn)
 {
     LIST_FOR(&amqp10_connection_of(&conn->session)->turns, turn) {
@@ -172,7 +166,6 @@ const struct conn_protocol amqp10_protocol = {
     .step = amqp10_step,
     .skim = amqp10_skim,
     .unfinished_bytes = unfinished_bytes,
-    .frame_bytes = frame_bytes,
     .release = amqp10_release,
     .alarm_changed = alarm_changed,
     .trim = free_scratch,

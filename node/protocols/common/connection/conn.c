@@ -70,7 +70,7 @@ void conn_describe(const struct conn *c, struct session_info *info)
     info->vhost = access_vhost(c->principal);
     info->tls = c->principal->tls;
     info->open = c->phase == CONN_RUNNING;
-    info->blocked |= c->blocked;
+    info->blocked |= c->blocked || c->waits_for_memory;
     info->received_frames = c->received_frames;
     info->sent_frames = c->sent_frames;
     info->ended = c->ended ? c->ended : "";

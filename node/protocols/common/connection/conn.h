@@ -85,13 +85,12 @@ struct conn_protocol {
     size_t (*put_body)(const struct conn *c, struct buf *out, uint16_t channel, struct slice body, size_t size_max);
     /* Returns the bytes that were taken from the input for partial messages and, while blocked, for transactions. */
     size_t (*unfinished_bytes)(const struct conn *c);
-    /* Returns the size of the incomplete frame at the start of the input, if conn_expect() does not include it. */
-    size_t (*frame_bytes)(const struct conn *c);
     void (*drained)(struct conn *c); /* The output has room for deliveries again. `turn_end` follows. */
     void (*written)(struct conn *c);
     /* Sends the automatic acknowledgements that have become due, now or soon. NULL: deliveries_flush() does it now. */
     void (*flush_auto_acks)(struct conn *c);
     void (*alarm_changed)(struct conn *c);
+    void (*memory_wait_changed)(struct conn *c);
     void (*trim)(struct conn *c); /* Frees scratch space. */
     void (*set_tls)(struct conn *c, const struct session_tls *tls);
 
@@ -117,6 +116,7 @@ struct conn {
     bool deaf;               /* The input is discarded. */
     bool hung_up, skims;     /* See session_hang_up(). */
     bool memory_is_low;
+    bool waits_for_memory; /* See conn_note_memory_wait(). */
     bool blocked;      /* The input waits for the end of the alarm. */
     const char *alarm; /* Its reason; NULL: there is none. */
 
@@ -128,6 +128,7 @@ struct conn {
     struct list large; /* What comes between the two. */
     size_t large_bytes;
     size_t output_allowance; /* Bytes of deliveries that do not count towards CONN_OUTPUT_MAX. */
+    size_t late_reply_bytes; /* Of replies that were not written at once. The shard takes them for its memory account. */
     /* A position counts the bytes of output since the connection began. It counts a large body without its frames. */
     uint64_t front_end;    /* The position that follows `front`. */
     uint64_t reframed_end; /* Before this position, `front` may have more bytes than the positions say. */
@@ -200,8 +201,8 @@ static inline bool conn_blocks_publish(struct conn *c)
     return c->alarm != NULL;
 }
 
-/* Notes the full size of the messages or the frame that have begun to arrive, as far as it is known. The shard reserves
- * that much memory before it reads on. */
+/* Notes the full size of the messages or the frame that have begun to arrive, as far as it is known. The shard claims
+ * their memory before it reads on. */
 static inline void conn_expect(struct conn *c, size_t bytes)
 {
     c->has_finished_message |= bytes < c->expected_bytes;
@@ -213,8 +214,11 @@ void conn_trim_input(struct conn *c);
 
 /* Returns the size of what has been received but cannot be published during an alarm. Closing frees it. */
 size_t conn_unfinished_bytes(const struct conn *c);
-/* Returns how many more bytes the message or the frame that has begun needs at least. */
-size_t conn_missing_bytes(const struct conn *c);
+/* Shorter waits are part of flow control, and some client libraries refuse to publish after connection.blocked. */
+enum { CONN_MEMORY_NOTICE_MS = 1000 };
+/* Notes that the connection is not read for lack of memory, or with false that it is read again. The client is told, if its
+ * protocol can say that. */
+void conn_note_memory_wait(struct conn *c, bool waits);
 
 /* --- Output --- */
 

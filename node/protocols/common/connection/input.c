@@ -156,13 +156,10 @@ size_t conn_unfinished_bytes(const struct conn *c)
     return c->input.bytes.size + c->left_with_caller + (protocol->unfinished_bytes ? protocol->unfinished_bytes(c) : 0);
 }
 
-size_t conn_missing_bytes(const struct conn *c)
+void conn_note_memory_wait(struct conn *c, bool waits)
 {
-    const struct conn_protocol *protocol = conn_protocol_of(c);
-    if (c->has_work || c->blocked) return 0;
-    size_t whole = c->expected_bytes + (protocol->frame_bytes ? protocol->frame_bytes(c) : 0);
-    size_t present = whole ? conn_unfinished_bytes(c) - c->input.taken : 0;
-    return whole > present ? whole - present : 0;
+    c->waits_for_memory = waits;
+    if (c->phase == CONN_RUNNING && conn_protocol_of(c)->memory_wait_changed) conn_protocol_of(c)->memory_wait_changed(c);
 }
 
 void session_hang_up(struct session *s)

@@ -176,7 +176,7 @@ void conn_delivered(struct conn *c)
 
 struct output_hold conn_hold_body(struct conn *c, const struct session_delivery *d, struct slice body)
 {
-    return output_hold_create(&c->session.account, d->group ? OUTPUT_QUEUE : OUTPUT_READ, body, d->blob);
+    return output_hold_create(&c->session.account, body, d->blob);
 }
 
 void conn_put_body(struct conn *c, uint16_t channel, struct output_hold body)

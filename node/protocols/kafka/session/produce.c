@@ -41,6 +41,8 @@ static void respond(struct kafka_session *s, struct kafka_write_set *set)
             if (!w->error) s->stats.confirm += w->records;
         }
     }
+    response->throttle_ms = s->has_waited_for_memory ? CONN_MEMORY_NOTICE_MS : 0;
+    s->has_waited_for_memory = false;
     kafka_respond(s, set->request, response);
 }
 

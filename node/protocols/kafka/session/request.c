@@ -48,7 +48,7 @@ static void share_records(struct conn *c, size_t start)
     c->output = (struct buf){0};
     buf_put(&c->output, whole.data, start + HEAD_BYTES);
     struct part records = buf_to_blob(&whole, start + HEAD_BYTES);
-    conn_put_body(c, 0, output_hold_create(&c->session.account, OUTPUT_READ, part_slice(records), records.blob));
+    conn_put_body(c, 0, output_hold_create(&c->session.account, part_slice(records), records.blob));
     blob_unref(records.blob);
 }
 

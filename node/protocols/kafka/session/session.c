@@ -187,8 +187,14 @@ static void destroy(struct conn *conn)
     mem_free(core);
 }
 
+static void note_memory_wait(struct conn *c)
+{
+    ((struct kafka_session *)c)->has_waited_for_memory = true;
+}
+
 static const struct conn_protocol protocol = {
     .step = kafka_step,
+    .memory_wait_changed = note_memory_wait,
     .release = release,
     .destroy = destroy,
     .turn_end = turn_end,

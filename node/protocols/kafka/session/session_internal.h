@@ -95,6 +95,7 @@ struct kafka_session {
     struct session_stats stats; /* Handlers count `publish`, `confirm`, `deliver_no_ack` and `body_bytes`. */
     struct buf client_id;       /* From the header of the latest request. */
     void *states[KAFKA_FAMILIES];
+    bool has_waited_for_memory; /* The next Produce response says so with a throttle time. */
     bool refresh_failed;     /* The topology could not be refreshed for the request in hand. */
     struct kafka_core *core; /* core.h */
 };

@@ -47,9 +47,7 @@ static void send_or_gate(struct mqtt_session *s, const struct mqtt_message *m, c
                          struct blob *blob, struct sent sent)
 {
     struct output_hold body = {0};
-    if (conn_is_large(m->payload))
-        body =
-            output_hold_create(&s->conn.session.account, sent.group ? OUTPUT_QUEUE : OUTPUT_RETAINED, m->payload, blob);
+    if (conn_is_large(m->payload)) body = output_hold_create(&s->conn.session.account, m->payload, blob);
     bool awaits_commit = f && f->state == MQTT_RECORDING_ID;
     size_t start = s->conn.output.size;
     if (!awaits_commit && list_empty(&s->sending.gated)) {

@@ -248,14 +248,6 @@ static void invalid_frames_name_their_cause(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
-static void a_text_body_announces_its_size(void **state)
-{
-    struct fixture *f = connected(state);
-    buf_printf(&f->h.input, "SEND\ndestination:/amq/queue/q\ncontent-length:50000\n\n%20000s", "");
-    fixture_turn(f, 0);
-    assert_int_equal(conn_missing_bytes(conn_of(f->h.session)), 30000);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -269,7 +261,6 @@ int main(void)
         TEST(a_failed_login_is_delayed_and_final),
         TEST(the_login_has_a_timeout),
         TEST(transactions_are_bounded),
-        TEST(a_text_body_announces_its_size),
         TEST(invalid_frames_name_their_cause),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

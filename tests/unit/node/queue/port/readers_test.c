@@ -12,6 +12,7 @@
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/readers.h"
+#include "node/queue/port/unacked_budget.h"
 #include "replication/store/run.h"
 #include "replication/sys/throttle.h"
 #include "router/members.h"
@@ -258,6 +259,7 @@ static void fetches_share_the_read_budget(void **state)
     memset(range->data, 0, range->size);
     begin(&b, SELF);
     read_budget_set_bounds(&b.broker, BUDGET, BUDGET);
+    memory_account_of(&b.broker)->simulated_room_bytes = BUDGET;
     const struct backend *backend = broker_connection_backend(b.connection);
     struct stream_query query = {.group = GROUP,
                                  .kind = STREAM_QUERY_READ,
