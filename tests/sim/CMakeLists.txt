@@ -2,11 +2,15 @@
 add_library(sim_disk STATIC disk.c)
 target_link_libraries(sim_disk base replication_sys)
 
+# Runs seeds, and counts exceptions. The program defines swarm_run().
+add_library(sim_command STATIC exceptions.c swarm/command.c)
+target_link_libraries(sim_command replication_group)
+
 add_library(sim_cluster OBJECT world.c node.c shards.c data.c watch.c net.c client.c log_client.c log_book.c kinds.c ledger.c agreement.c leaders.c traps.c planted.c filling.c fleeting.c controlled.c upgrade.c
-    exceptions.c swarm/command.c swarm/catch_up.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c
+    swarm/catch_up.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c
     swarm/copies.c swarm/witness.c swarm/zones.c swarm/config_files.c swarm/membership.c swarm/forced_recovery.c swarm/snapshots.c
     swarm/late_snapshot.c swarm/addresses.c swarm/recreation.c swarm/limits.c swarm/fair.c swarm/selectors.c swarm/loans.c)
-target_link_libraries(sim_cluster sim_disk node_protocols_stream node_runtime_engine replication_link node_protocols_amqp_session node_formats_amqp node_queue_meta node_queue_machine replication_group replication_cluster router base)
+target_link_libraries(sim_cluster sim_command sim_disk node_protocols_stream node_runtime_engine replication_link node_protocols_amqp_session node_formats_amqp node_queue_meta node_queue_machine replication_group replication_cluster router base)
 
 add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c swarm/discards.c
     swarm/operator.c swarm/mover.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c
@@ -159,4 +163,5 @@ sim_finds(repair-12 "${stalled_replica}" --seeds 1-1500 --run 6000 --pressure --
 sim_finds(repair-4 "${stalled_replica}" --seeds 1-1500 --run 20000 --membership ONLY_IN long)
 sim_finds(repair-9 "a publisher waits for confirms" --seeds 1-1500 --run 20000 --membership ONLY_IN long)
 
+add_subdirectory(memory)
 add_subdirectory(values)
