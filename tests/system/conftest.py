@@ -20,6 +20,7 @@ import cloud_environment
 import costs
 import isolation
 import kit
+import line_coverage
 import cores
 from processes import descendants, start_time
 
@@ -183,6 +184,7 @@ def pytest_runtest_protocol(item):
     watch_seconds = WATCH_SHARE * COSTS[name_of(item)].cpu_seconds if name_of(item) in COSTS else 0
     with (admission.admitted(locks / "heavy", 1, 1) if is_marked(item, "heavy") else contextlib.nullcontext(),
           admission.admitted(locks / "cores", cores_of(item), cores.available(), lambda: admission.is_overloaded(watch_seconds))):
+        line_coverage.begin_test(name_of(item))
         item.stash[CPU_AT_START] = cpu_seconds()
         yield
 
