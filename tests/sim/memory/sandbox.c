@@ -37,7 +37,7 @@ enum {
 };
 
 static const char *const fixed_settings[] = {
-    "data_dir=" DATA_DIR,
+    ("data_dir=" DATA_DIR),
     "node.name=simulated",
     "loopback_users.guest=false",
     "cluster.groups=4",
