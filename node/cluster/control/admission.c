@@ -234,8 +234,9 @@ static bool answer_known(struct answer *a)
             if (!founds_alike(a)) return true;
             a->reply.verdict = ADMISSION_FOUNDER;
             a->reply.node = (uint8_t)node;
-        } else if (control_is_here(a->b) && topology_member_by_data_id(a->t, entry->data_id) == node) {
-            grant(a, (uint8_t)node);
+        } else if (topology_member_by_data_id(a->t, entry->data_id) == node) {
+            /* The admission is committed, and may have cost the majority. Only a reused ID needs the leader's reports. */
+            if (control_is_here(a->b) || !member_first_epoch(topology_member(a->t, (uint8_t)node))) grant(a, (uint8_t)node);
         }
         return true;
     }

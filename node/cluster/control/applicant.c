@@ -115,6 +115,13 @@ const struct admission_reply *applicant_grant(const struct applicant *a)
     return &a->grant;
 }
 
+void applicant_restore_grant(struct applicant *a, struct slice reply)
+{
+    struct admission_reply *r = &a->reply;
+    if (!admission_reply_decode(reply, r) || r->verdict != ADMISSION_GRANTED) return;
+    if (!memcmp(r->roster.of[r->node].data_id, a->params.request.data_id, MEMBER_DATA_ID_SIZE)) a->grant = *r;
+}
+
 /* --- a round --- */
 
 unsigned applicant_begin_round(struct applicant *a, uint64_t now_ms, struct buf *request)

@@ -62,6 +62,8 @@ const char *applicant_reason(const struct applicant *a);
 uint32_t applicant_group_count(const struct applicant *a);
 /* What to start with, after APPLICANT_FOUND or APPLICANT_JOIN. */
 const struct admission_reply *applicant_grant(const struct applicant *a);
+/* Takes such a reply that an earlier process has saved, unless it is malformed or for another data ID. */
+void applicant_restore_grant(struct applicant *a, struct slice reply);
 
 /* Appends the reply to the request of another node without an ID, or nothing if the request is malformed. */
 void applicant_answer(const struct applicant *a, struct slice request, const char *address, struct buf *reply);

@@ -182,9 +182,12 @@ static int obtain_identity(const struct join_params *p, struct joining *joining,
     enum applicant_decision decision = APPLICANT_NEW_DATA_ID;
     int code = 0;
     struct waiting_node *waiting = waiting_node_create(s, STATEMENT_EMPTY);
+    struct buf grant = {0};
+    grant_read(s->data_dir, &grant);
     take_ownership(s, joining);
     while (!code && decision == APPLICANT_NEW_DATA_ID) {
         struct applicant *a = create_applicant(p, joining, false);
+        if (grant.size) applicant_restore_grant(a, buf_slice(&grant));
         code = joining_write(s->data_dir, joining, err); /* Others may record the data ID as soon as they see it. */
         if (!code) code = join_rounds_run(p, a, waiting, "this node has no data", &decision, err);
         if (!code && decision == APPLICANT_NEW_DATA_ID) {
@@ -197,6 +200,7 @@ static int obtain_identity(const struct join_params *p, struct joining *joining,
         }
         applicant_destroy(a);
     }
+    buf_close(&grant);
     waiting_node_destroy(waiting);
     return code;
 }
@@ -244,6 +248,17 @@ static int check_can_rejoin(const struct node_settings *s, const struct err *pro
     return (int)err->code;
 }
 
+/* The members that know of the admission may be gone when this node has restarted. It would then be neither its former self
+ * nor the new member, and the others would wait for it. */
+static int save_grant(const struct node_settings *s, const struct admission_reply *grant, struct err *err)
+{
+    struct buf bytes = {0};
+    admission_reply_encode(grant, &bytes);
+    int code = grant_write(s->data_dir, buf_slice(&bytes), err);
+    buf_close(&bytes);
+    return code;
+}
+
 /* Nothing is written before the cluster has agreed, so the data is still there if the node is stopped and repaired. */
 static enum join_outcome replace_data(const struct join_params *p, const struct err *problem, struct err *err)
 {
@@ -274,7 +289,8 @@ static enum join_outcome replace_data(const struct join_params *p, const struct 
         memcpy(joining.address, grant->roster.of[grant->sender].address, sizeof joining.address);
         take_ownership(s, &joining);
         joining.aside = set_aside_next_number(fs_posix(), s->data_dir);
-        code = joining_write(s->data_dir, &joining, err);
+        code = save_grant(s, grant, err);
+        if (!code) code = joining_write(s->data_dir, &joining, err);
     } else if (!code && decision != APPLICANT_NEW_DATA_ID) {
         *err = *problem;
         code = (int)problem->code;
@@ -353,6 +369,7 @@ enum join_outcome join_before_open(const struct join_params *params, struct err 
     if (must_restart) return outcome_of(code, JOIN_RESTART);
     /* Once the node has run, asking with the same data ID again would give an empty node its old place. */
     if (!code) code = data_dir_delete(s->data_dir, "joining", err);
+    if (!code) code = data_dir_delete(s->data_dir, "grant", err);
     if (!code) code = data_dir_delete(s->data_dir, new_cluster, err);
     return outcome_of(code, JOIN_OPEN);
 }

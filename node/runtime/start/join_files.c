@@ -65,6 +65,30 @@ int joining_write(const char *data_dir, const struct joining *joining, struct er
     return code;
 }
 
+int grant_write(const char *data_dir, struct slice reply, struct err *err)
+{
+    char path[PATH_SIZE];
+    struct buf text = {0};
+    snprintf(path, sizeof path, "%s/grant", data_dir);
+    for (size_t i = 0; i < reply.size; i++) buf_printf(&text, "%02x", reply.data[i]);
+    buf_put_u8(&text, '\n');
+    int code = checked_file_write(fs_posix(), path, buf_slice(&text), err);
+    buf_close(&text);
+    return code;
+}
+
+void grant_read(const char *data_dir, struct buf *reply)
+{
+    char path[PATH_SIZE];
+    struct checked_text found;
+    snprintf(path, sizeof path, "%s/grant", data_dir);
+    if (checked_file_read(fs_posix(), path, &found, NULL)) return;
+    struct slice text = slice_str(found.text);
+    int byte;
+    for (size_t at = 0; found.has_checksum && (byte = hex_byte(text, at)) >= 0; at += 2) buf_put_u8(reply, (uint8_t)byte);
+    mem_free(found.text);
+}
+
 bool data_dir_has(const char *data_dir, const char *name)
 {
     char path[PATH_SIZE];

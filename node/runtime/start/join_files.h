@@ -4,6 +4,7 @@
 #ifndef WARREN_NODE_START_JOIN_FILES_H
 #define WARREN_NODE_START_JOIN_FILES_H
 
+#include "base/buf.h"
 #include "base/err.h"
 #include "router/members.h"
 
@@ -22,6 +23,11 @@ bool joining_parse(const char *text, struct joining *joining);
 /* Returns ERR_NOT_FOUND if there is no such file, and ERR_CORRUPT if it is damaged. */
 int joining_read(const char *data_dir, struct joining *joining, struct err *err);
 int joining_write(const char *data_dir, const struct joining *joining, struct err *err);
+
+/* The file `grant` has the cluster's reply to a node that must restart before it can use its new ID. The reader appends
+ * nothing if the file is missing or damaged. */
+int grant_write(const char *data_dir, struct slice reply, struct err *err);
+void grant_read(const char *data_dir, struct buf *reply);
 
 bool data_dir_has(const char *data_dir, const char *name);
 /* Deletes the file durably, if it exists. */
