@@ -5,6 +5,7 @@
 #include "router/topology_internal.h"
 
 #include "base/check.h"
+#include "router/skipped_ids.h"
 
 struct slice slice_keep(struct slice s)
 {
@@ -164,6 +165,9 @@ static void carry_out(struct topology *t, const struct topology_command *c, bool
         break;
     case TOPOLOGY_SITE:
         site_change(t, c, change, r);
+        break;
+    case TOPOLOGY_SKIP_IDS:
+        if (change) skipped_ids_apply(t, c);
         break;
     default:
         refuse(r, 540, "NOT_IMPLEMENTED - unknown topology change");

@@ -69,6 +69,7 @@ enum topology_command_type {
     TOPOLOGY_ALIVE,   /* lives.h */
     TOPOLOGY_PAUSE,   /* a queue stops or goes on */
     TOPOLOGY_SITE,    /* site.h */
+    TOPOLOGY_SKIP_IDS, /* skipped_ids.h */
     TOPOLOGY_COMMANDS /* one above the last that this program knows */
 };
 struct topology_command {

@@ -118,7 +118,6 @@ void apply_committed(struct group *g)
         }
         g->applied++;
         CHECK(e->index == g->applied);
-        snapshot_note_applied(g, e);
         g->applied_bytes += e->size;
         if (e->term == g->lead_term && core_state(g->core) == CORE_LEADER && e->type == ENTRY_COMMAND) {
             g->in_flight_bytes -= e->size < g->in_flight_bytes ? e->size : g->in_flight_bytes;

@@ -1,6 +1,6 @@
 /* Membership: one server and one step at a time; and how a replica that has no place any more learns of it.
  *
- *     u8 version (1) | u8 type | le64 term of the sender | GONE: le64 index of a committed entry of that term
+ *     u8 version (1) | u8 type | le64 term of the sender | GONE: le64 index of a committed entry of that term, ancestry
  *     ASK    a replica that hears no leader -> the node that is said to lead
  *     GONE   leader -> a node that its committed configuration does not have
  *
@@ -119,7 +119,10 @@ static void send_word(struct group *g, uint8_t to, uint8_t type)
     buf_put_u8(&b, type);
     buf_put_le64(&b, core_term(g->core));
     /* Committed, and not before the receiver's removal. */
-    if (type == CHANGE_GONE) buf_put_le64(&b, g->conf_index > g->barrier_index ? g->conf_index : g->barrier_index);
+    if (type == CHANGE_GONE) {
+        buf_put_le64(&b, g->conf_index > g->barrier_index ? g->conf_index : g->barrier_index);
+        buf_put_slice(&b, history_encode(g, 0));
+    }
     g->params.io->send(g->params.io->self, g->params.id, to, GROUP_MESSAGE_MEMBERSHIP, buf_slice(&b), NULL, 0);
     buf_close(&b);
 }
@@ -206,12 +209,18 @@ bool change_below_floor(const struct group *g)
     return change_is_below(term, last, floor);
 }
 
-static void told_gone(struct group *g, uint8_t from, struct group_floor gone)
+static void told_gone(struct group *g, uint8_t from, struct group_floor gone, struct slice ancestry)
 {
     uint64_t last = log_entry_term(g->params.log, g->params.id, core_last_index(g->core));
     /* Former members of a group that was recovered by force can elect a leader among themselves. */
     bool leads = core_state(g->core) == CORE_LEADER && (!may_have_been_forced(gone.term) || gone.term <= core_term(g->core));
-    if (g->dropped || gone.term < g->heard_term || gone.term < last || leads) return;
+    bool is_stale = gone.term < g->heard_term || gone.term < last || leads;
+    if (g->dropped) return;
+    if (history_compare(g, gone.term, ancestry) == ANCESTRY_DIVERGED && (!is_stale || history_is_superseded(g, ancestry))) {
+        history_yield(g, from, gone);
+        return;
+    }
+    if (is_stale) return;
     note(g, 2, "replica_dropped by=%u term=%llu", from, (unsigned long long)gone.term);
     g->dropped = true;
     /* Whatever an older leader still sends finds a newer term. But a crash must not leave replaced entries under the
@@ -234,7 +243,7 @@ bool change_intercepts(struct group *g, const struct core_message *m)
     log_group_state(g->params.log, g->params.id, &state);
     if (!state.last_index) return false;
     /* This replica has missed its GONE. It has acknowledged nothing to the new history, so any floor in that term will do. */
-    if (m->type == CORE_APPEND_ENTRIES) told_gone(g, m->peer, (struct group_floor){.term = m->term, .index = 1});
+    if (m->type == CORE_APPEND_ENTRIES) told_gone(g, m->peer, (struct group_floor){.term = m->term, .index = 1}, m->ancestry);
     return true;
 }
 
@@ -244,18 +253,27 @@ void change_receive(struct group *g, uint8_t from, struct slice bytes)
     uint8_t version = reader_u8(&r), type = reader_u8(&r);
     struct group_floor sender = {.term = reader_le64(&r)};
     if (type == CHANGE_GONE) sender.index = reader_le64(&r);
+    struct slice ancestry = reader_bytes(&r, type == CHANGE_GONE ? reader_left(&r) : 0);
     if (r.failed || reader_left(&r) || version != CHANGE_VERSION) {
         note(g, 1, "membership_unreadable node=%u", from);
         return;
     }
     if (type == CHANGE_ASK) asked(g, from);
-    else if (type == CHANGE_GONE) told_gone(g, from, sender);
+    else if (type == CHANGE_GONE) told_gone(g, from, sender, ancestry);
 }
 
-bool group_message_opens(uint8_t kind, struct slice bytes)
+/* A candidate that has reached the floor knows of any removal, so it still counts on this node. Otherwise a group would stay
+ * without a leader if a majority had yielded to one that then restarted. */
+bool group_message_opens(uint8_t kind, struct blob *blob, uint32_t offset, uint32_t size, struct group_floor floor)
 {
-    struct reader r = reader_of(bytes);
+    struct reader r = reader_of(slice_of(blob->data + offset, size));
+    struct core_message m;
     if (kind != GROUP_MESSAGE_RAFT) return false;
     reader_u8(&r); /* the form's version: group_receive() looks at it again */
-    return reader_u8(&r) == CORE_APPEND_ENTRIES && !r.failed;
+    uint8_t type = reader_u8(&r);
+    if (type != CORE_REQUEST_VOTE) return type == CORE_APPEND_ENTRIES;
+    if (!floor.index || !message_decode(blob, offset, size, &m)) return false;
+    bool needs_vote = m.history && !change_is_below(m.last_log_term, m.last_log_index, floor);
+    message_close(&m);
+    return needs_vote;
 }

@@ -1,6 +1,7 @@
 /* Checkpoints of this replica. */
 #include "base/check.h"
 #include "base/fiber.h"
+#include "replication/group/cut.h"
 #include "replication/group/group_internal.h"
 #include "replication/store/damage.h"
 #include "replication/store/run.h"
@@ -195,8 +196,9 @@ int group_checkpoint(struct group *g)
     g->replay_work = replay_work(g);
     g->consumed_bytes = consumed_bytes(g);
     g->checkpoint_term = log_entry_term(g->params.log, g->params.id, g->applied);
-    g->checkpoint =
-        store_checkpoint_begin(g->params.store, g->applied, g->checkpoint_term, g->conf_index, buf_slice(&g->conf));
+    uint64_t conf_index;
+    struct slice conf = group_configuration(g, &conf_index);
+    g->checkpoint = store_checkpoint_begin(g->params.store, g->applied, g->checkpoint_term, conf_index, conf);
     /* What joins a deep backlog is not read soon. In the system's cache it would take fresh memory, or push out what is read. */
     if (store_live_bytes(g->params.store) > GROUP_DEEP_BYTES) checkpoint_set_cold(g->checkpoint);
     begin(g, take_down, false);

@@ -242,6 +242,8 @@ void compare_receive(struct group *g, uint8_t from, struct slice bytes)
         begin_round(g);
         return;
     }
+    /* A replica that has not yet accepted the round's leader may be of another history. It must be set aside, not rebuilt. */
+    if (history_is_named(g) && (m.term != core_term(g->core) || !core_leader(g->core))) return;
     /* Another follower's digest can arrive before the leader's message. */
     if (m.term > c->term || (m.term == c->term && m.serial > c->serial)) join_round(g, m.term, m.serial, m.index);
     if (m.type != COMPARE_DIGEST || m.term != c->term || m.serial != c->serial || m.index != c->index) return;

@@ -103,8 +103,11 @@ void group_lose_state(struct group *g, const struct err *err)
     rebuild_break(g, err);
 }
 
-struct slice group_configuration(const struct group *g, uint64_t *index)
+struct slice group_configuration(struct group *g, uint64_t *index)
 {
     *index = g->conf_index;
-    return buf_slice(&g->conf);
+    buf_clear(&g->history.bytes);
+    buf_put_slice(&g->history.bytes, buf_slice(&g->conf));
+    ancestry_put_after_configuration(&g->history.ancestry, g->applied, &g->history.bytes);
+    return buf_slice(&g->history.bytes);
 }

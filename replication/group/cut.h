@@ -43,7 +43,8 @@ void group_resume_leading(struct group *g);
 /* Call it from apply(). The replica is rebuilt from a peer's checkpoint. */
 void group_lose_state(struct group *g, const struct err *err);
 
-/* Returns the applied configuration as a manifest has it, borrowed until the next turn, and sets its `index`. */
-struct slice group_configuration(const struct group *g, uint64_t *index);
+/* Returns the applied configuration and ancestry as a manifest has them, and sets the `index` of the former. The bytes are
+ * valid until the next call of a function of this group. */
+struct slice group_configuration(struct group *g, uint64_t *index);
 
 #endif

@@ -61,8 +61,8 @@ void election_turn(struct group *g)
     resume_turn(g);
     if (!t->wanted || g->now_ms < t->at_ms) return;
     bool settled = core_state(g->core) == CORE_LEADER || (core_leader(g->core) && core_leader(g->core) != t->leader);
-    if (settled || t->tries >= TAKEOVER_TRIES_MAX || core_installing(g->core) || stall_is_stalled(g) ||
-        g->damage.held_until_ms) {
+    if (settled || t->tries >= TAKEOVER_TRIES_MAX || core_installing(g->core) || snapshot_installing(g) ||
+        stall_is_stalled(g) || g->damage.held_until_ms) {
         t->wanted = false;
         return;
     }

@@ -48,5 +48,5 @@ bool group_was_overruled(const struct group *g, struct group_floor floor)
                         : log_entry_term(g->params.log, g->params.id, state.last_index);
     if (term < g->params.floor.term) term = g->params.floor.term;
     bool is_recreated = generation_of_term(floor.term) > generation_of_term(term);
-    return state.last_index && (is_recreated || forced_term_replaces(floor.term, term));
+    return state.last_index && (g->history.has_diverged || is_recreated || forced_term_replaces(floor.term, term));
 }

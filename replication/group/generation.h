@@ -30,7 +30,7 @@ void group_found(const struct group_params *params, struct slice command);
 /* Makes the replica ignore all messages and timers. The owner closes it as after group_io.dropped. */
 void group_abandon(struct group *g);
 
-/* Returns whether a replica that was dropped with `floor` has given way to a forced recovery. It may then have committed
+/* Returns whether a replica that was dropped with `floor` has given way to another history. It may then have committed
  * entries that its group has lost. */
 bool group_was_overruled(const struct group *g, struct group_floor floor);
 

@@ -39,7 +39,8 @@ static struct entry *own_entry(struct group *g, const struct core_append *a)
         g->in_flight_bytes += e->size;
         return e;
     }
-    struct blob *blob = blob_copy(a->data.data, a->data.size);
+    struct slice data = a->type == ENTRY_BARRIER ? history_barrier(g, a->term, a->data) : a->data;
+    struct blob *blob = blob_copy(data.data, data.size);
     struct entry *e = entry_from_blob(a->type, a->index, a->term, blob, 0, blob->size);
     blob_unref(blob);
     return e;
@@ -53,6 +54,7 @@ static void on_append(void *arg, const struct core_append *a)
     uint64_t lsn = log_append_entry(g->params.log, g->params.id, e);
     if (a->index == g->commit + 1) g->commit_moved_ms = g->now_ms;
     clock_entry(g, e);
+    history_append(g, e);
     entry_unref(e);
     writes_push(g, a->index, a->index, lsn);
 }
@@ -119,6 +121,7 @@ void group_close(struct group *g)
     pieces_forget(g);
     snapshot_close(g);
     group_survey_cancel(g);
+    history_unload(g);
     core_close(g->core);
     for (size_t i = 0; i < g->held_count; i++) buf_close(&g->held[i].head);
     mem_free(g->held);
@@ -185,6 +188,7 @@ void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
     stall_hand_over(g);
     damage_turn(g);
     if (g->dropped) return;
+    history_turn(g);
     degraded_turn(g);
     flow_turn(g);
     push_commit(g);
@@ -203,17 +207,6 @@ void group_durable(struct group *g, uint64_t now_ms)
     if (g->dropped) return;
     writes_durable(g);
     send_held(g);
-}
-
-static bool yields_to_other_history(struct group *g, const struct core_message *m)
-{
-    const struct group_io *io = g->params.io;
-    if (!core_checkpoint_is_contradicted(g->core, m) || !io->other_history || !io->other_history(io->self)) return false;
-    note(g, 1,
-         "other_history node=%u action=\"that node leads from an older copy of its disk, and contradicts this replica. "
-         "This node keeps its data aside and joins again; see docs/reference/nodes.md#copies-of-a-disk\"",
-         m->peer);
-    return true;
 }
 
 void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blob, uint32_t offset, uint32_t size,
@@ -244,7 +237,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
         return;
     }
     m.peer = from;
-    if (change_intercepts(g, &m) || yields_to_other_history(g, &m)) {
+    if (change_intercepts(g, &m) || history_intercepts(g, &m)) {
         message_close(&m);
         return;
     }
@@ -252,7 +245,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
     bool below_floor = m.type == CORE_REQUEST_VOTE && g->params.floor.index &&
                        change_is_below(m.last_log_term, m.last_log_index, g->params.floor);
     if (g->params.rebuilds || below_floor || witness_intercepts(g, &m) ||
-        (m.type == CORE_TIMEOUT_NOW && (stall_is_stalled(g) || g->damage.held_until_ms))) {
+        (m.type == CORE_TIMEOUT_NOW && (stall_is_stalled(g) || g->damage.held_until_ms || snapshot_installing(g)))) {
         message_close(&m);
         return;
     }
@@ -262,6 +255,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
         g->damage.closed_peers &= ~(UINT64_C(1) << (from & 63));
     }
     if (m.type == CORE_APPEND_ENTRIES_RESULT && m.rejected) flow_refused(g, from, m.rejected);
+    if (m.type == CORE_REQUEST_VOTE) history_judge_candidate(g, &m);
     timer_hears(g, &m);
     if (!(m.type == CORE_APPEND_ENTRIES && (core_installing(g->core) || snapshot_installing(g))))
         core_receive(g->core, &m, g->now_ms);
@@ -321,6 +315,7 @@ uint64_t group_deadline_ms(const struct group *g)
     if (degraded_deadline_ms(g) < at) at = degraded_deadline_ms(g);
     if (g->takeover.wanted && g->takeover.at_ms < at) at = g->takeover.at_ms;
     if (g->resume_at_ms && g->resume_at_ms < at) at = g->resume_at_ms;
+    if (history_deadline_ms(g) < at) at = history_deadline_ms(g);
     if (machine_at < at) at = machine_at;
     if (g->survey.running && g->survey.next_ms < at) at = g->survey.next_ms;
     if (snapshot_at < at) at = snapshot_at;

@@ -123,9 +123,6 @@ struct group_io {
      * group_params.rebuilds. If this is the stand-in, the owner calls staged_adopt() and opens the replica again. */
     void (*reopen)(void *self, uint32_t group);
     void (*no_good_copy)(void *self, uint32_t group); /* group_lost() has changed. May be NULL. */
-    /* The leader contradicts this replica's checkpoint, so one of them runs on a copy of a disk. Returns true if the node
-     * stops taking part in its cluster. May be NULL. */
-    bool (*other_history)(void *self);
     /* The next three are called only in a cluster with a witness. degraded() reports a change of group_status.degraded,
      * before any entry is committed with the witness's help. */
     void (*degraded)(void *self, uint32_t group, bool degraded);
@@ -155,6 +152,7 @@ struct group_params {
     struct repair_counts *repair_counts; /* NULL: damage is only reported */
     const bool *frozen;   /* The machine ignores ordinary entries, so none is written for the time. NULL: never */
     const bool *stopping; /* Repairs pause. NULL: never */
+    const bool *names_histories; /* The cluster is at feature level 15 (ancestry.h). NULL: never */
     struct group_floor floor;
     struct log *log;
     struct store *store;
@@ -285,8 +283,8 @@ int group_change(struct group *g, enum group_change change, uint8_t node, uint64
 /* Asks the node that is known to lead whether this replica is still wanted, if no leader was heard for a while. Cheap;
  * call every second or so. */
 void group_ask_place(struct group *g, uint8_t leader, uint64_t now_ms);
-/* For a node that has no replica of the group: is this message a leader's, who counts on one? Then open it, empty. */
-bool group_message_opens(uint8_t kind, struct slice bytes);
+/* Returns whether a node without a replica, whose last one has left this floor, opens one for the message. */
+bool group_message_opens(uint8_t kind, struct blob *blob, uint32_t offset, uint32_t size, struct group_floor floor);
 /* Offline, when most members are lost for good: the next entry in the log makes `node` the only member. Returns the
  * position that must become durable, and the entry's index (0: there is nothing of the group here). */
 uint64_t group_force_alone(struct log *log, struct store *store, uint32_t id, uint8_t node, uint64_t *index);

@@ -3,6 +3,7 @@
 #define WARREN_REPLICATION_GROUP_GROUP_INTERNAL_H
 
 #include "base/mem.h"
+#include "replication/group/ancestry.h"
 #include "replication/group/message.h"
 #include "replication/group/raft_core.h"
 #include "replication/store/patch.h"
@@ -188,11 +189,12 @@ struct group_degraded {
     uint64_t mark_ms, mark_index;         /* The log ended there at that time. */
 };
 
-/* snapshot_plan.c: a ring with the last applied entry of each recent term. */
-enum { GROUP_APPLIED_TERMS = 16 };
-struct applied_terms {
-    struct group_floor last[GROUP_APPLIED_TERMS];
-    unsigned newest;
+/* history.c */
+struct group_history {
+    struct ancestry ancestry; /* of the whole log, committed or not */
+    struct buf bytes;         /* of the message or barrier that is being built */
+    uint64_t record_at_ms;    /* Before this time, a commit gets no write of its own. */
+    bool has_diverged;        /* The replica was dropped with entries that its group lacks. */
 };
 
 /* survey.c */
@@ -283,7 +285,7 @@ struct group {
     uint64_t replay_work;    /* of the machine when the last checkpoint began */
     uint64_t consumed_bytes; /* likewise */
     struct group_survey survey;
-    struct applied_terms applied_terms;
+    struct group_history history;
     struct installs *installs; /* snapshot_internal.h */
 };
 
@@ -422,6 +424,26 @@ void figures_proposed(struct group *g);                /* the newest entry is ou
 void figures_applied(struct group *g, uint64_t index); /* one of ours is */
 void figures_leading(struct group *g);
 
+/* history.c. The slices that these functions return are valid until the next call. */
+void history_load(struct group *g); /* from the checkpoint and the log */
+void history_unload(struct group *g);
+bool history_is_named(const struct group *g); /* The cluster has reached feature level 15. */
+void history_append(struct group *g, const struct entry *e); /* Call it when the entry is in the log. */
+void history_turn(struct group *g);
+uint64_t history_deadline_ms(const struct group *g);
+/* Returns the bytes for a barrier that this replica appends as the leader of `term`: those that name it, or `plain`. */
+struct slice history_barrier(struct group *g, uint64_t term, struct slice plain);
+struct slice history_encode(struct group *g, uint64_t index); /* as ancestry_encode(); empty unless it is named */
+void history_mark(struct group *g, struct core_message *m);   /* Call it for each outgoing message. */
+void history_judge_candidate(const struct group *g, struct core_message *m);
+/* Compares this replica with the leader of `term`, who has sent the ancestry `theirs`. */
+enum ancestry_verdict history_compare(const struct group *g, uint64_t term, struct slice theirs);
+/* Returns true if the history of a usable leader, who has sent this ancestry, began after all of this replica's. */
+bool history_is_superseded(const struct group *g, struct slice leaders);
+/* Drops the replica so that its owner keeps the data. */
+void history_yield(struct group *g, uint8_t leader, struct group_floor floor);
+bool history_intercepts(struct group *g, const struct core_message *m); /* True: the replica has yielded. */
+
 /* change.c */
 struct entry *change_newest(const struct group *g,
                             uint64_t above); /* the newest configuration in the log; NULL: none behind `above` */
@@ -471,8 +493,6 @@ uint64_t catch_up_bytes(const struct group *g, bool urgent);
 void snapshot_offer(struct group *g, uint8_t node);
 void snapshot_ask_for_barrier(struct group *g, uint8_t leader);
 void snapshot_receive(struct group *g, uint8_t from, struct slice bytes);
-void snapshot_note_applied(struct group *g, const struct entry *e);
-void snapshot_note_position(struct group *g, uint64_t index, uint64_t term); /* the same for a checkpoint */
 void snapshot_turn(struct group *g);
 void snapshot_close(struct group *g);
 bool snapshot_idle(const struct group *g);

@@ -70,11 +70,10 @@ static int restore_from_manifest(struct group *g, struct core_start *start, stru
     if (!g->member_count) return (int)err_set(err, ERR_CORRUPT, "the Raft configuration in the manifest is damaged");
     g->conf_index = m.configuration_index;
     g->applied = g->commit = g->snapshot_index = m.index;
-    snapshot_note_position(g, m.index, m.term);
     start->snapshot_index = m.index;
     start->snapshot_term = m.term;
     start->conf_index = m.configuration_index;
-    start->conf = m.configuration;
+    start->conf = ancestry_strip(m.configuration);
     return 0;
 }
 
@@ -197,7 +196,8 @@ int group_open(struct group **out, const struct group_params *params, uint64_t n
         start.voted_for = 0;
         log_append_vote(params->log, params->id, start.term, 0);
     }
-    start.has_restarted = params->has_restarted && !empty;
+    history_load(g);
+    start.has_restarted = params->has_restarted && !empty && !history_is_named(g);
     start.first_index = state.first_index;
     start.last_index = state.last_index;
     struct buf kept_conf = {0};

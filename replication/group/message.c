@@ -3,16 +3,24 @@
 #include "base/mem.h"
 
 enum { MESSAGE_VERSION = 1, FLAG_DISRUPT = 1, FLAG_PRE_VOTE = 2, FLAG_GRANTED = 4, FLAG_IDLE = 8, FLAG_DEGRADED = 16 };
+enum { FLAG_HISTORY = 32 };
 
 void message_encode(const struct core_message *m, struct buf *b)
 {
     uint8_t flags = (m->disrupt_leader ? FLAG_DISRUPT : 0) | (m->pre_vote ? FLAG_PRE_VOTE : 0) |
                     (m->granted ? FLAG_GRANTED : 0) | (m->idle ? FLAG_IDLE : 0) | (m->degraded ? FLAG_DEGRADED : 0);
+    if (m->ancestry.size || m->history) flags |= FLAG_HISTORY;
     buf_put_u8(b, MESSAGE_VERSION);
     buf_put_u8(b, m->type);
     buf_put_u8(b, m->version);
     buf_put_u8(b, flags);
     buf_put_le64(b, m->term);
+    if (m->ancestry.size) {
+        buf_put_counted(b, m->ancestry);
+    } else if (m->history) {
+        buf_put_le64(b, m->history);
+        buf_put_le64(b, m->committed_history);
+    }
     switch (m->type) {
     case CORE_APPEND_ENTRIES:
         buf_put_varint(b, m->prev_index);
@@ -110,6 +118,13 @@ bool message_decode(struct blob *blob, uint32_t offset, uint32_t size, struct co
     m->idle = flags & FLAG_IDLE;
     m->degraded = flags & FLAG_DEGRADED;
     m->term = reader_le64(&r);
+    if (flags & FLAG_HISTORY && m->type == CORE_APPEND_ENTRIES) {
+        m->ancestry = reader_counted(&r);
+    } else if (flags & FLAG_HISTORY) {
+        m->history = reader_le64(&r);
+        m->committed_history = reader_le64(&r);
+        if (!m->history) reader_fail(&r);
+    }
     if (decode_fields(&r, blob, m)) return true;
     message_close(m);
     return false;

@@ -1,6 +1,20 @@
 #include "replication/group/position.h"
 
+#include "replication/group/forced_term.h"
 #include "replication/group/group_internal.h"
+
+bool group_position_supersedes(struct group_position a, struct group_position b)
+{
+    bool is_replaced = forced_term_replaces(b.term, a.term) || generation_of_term(b.term) > generation_of_term(a.term);
+    return b.history && a.committed_history > b.history && !is_replaced;
+}
+
+bool group_position_is_ahead(struct group_position a, struct group_position b)
+{
+    if (group_position_supersedes(a, b)) return true;
+    if (group_position_supersedes(b, a)) return false;
+    return a.term != b.term ? a.term > b.term : a.index > b.index;
+}
 
 static uint64_t voters_of(struct slice configuration)
 {
@@ -17,7 +31,15 @@ struct group_position group_position_of(struct log *log, const struct store *sto
     struct store_manifest m = {0};
     log_group_state(log, id, &state);
     if (store) store_manifest(store, &m);
-    struct group_position position = {m.term, m.index, m.index ? voters_of(m.configuration) : 0};
+    struct ancestry ancestry = {0};
+    ancestry_load(&ancestry, log, id, &m);
+    struct group_position position = {
+        .term = m.term,
+        .index = m.index,
+        .voters = m.index ? voters_of(m.configuration) : 0,
+        .history = ancestry_id_at(&ancestry, UINT64_MAX),
+        .committed_history = ancestry_id_at(&ancestry, state.commit_index > m.index ? state.commit_index : m.index)};
+    ancestry_close(&ancestry);
     if (state.last_index < state.first_index || state.last_index <= m.index) return position;
     position.index = state.last_index;
     position.term = log_entry_term(log, id, state.last_index);

@@ -26,13 +26,19 @@ static void send_head(struct group *g, uint8_t to, struct slice head)
     io(g)->send(io(g)->self, g->params.id, to, GROUP_MESSAGE_RAFT, head, NULL, 0);
 }
 
+static void encode(struct group *g, struct core_message m, struct buf *head)
+{
+    history_mark(g, &m);
+    message_encode(&m, head);
+}
+
 /* Nothing of a step may be seen by others before its vote is durable. */
 static void hold(struct group *g, const struct core_message *m)
 {
     g->held = mem_grow(g->held, &g->held_capacity, g->held_count + 1, sizeof *g->held);
     struct held_message *h = &g->held[g->held_count++];
     *h = (struct held_message){.lsn = g->hold_lsn, .to = m->peer};
-    message_encode(m, &h->head);
+    encode(g, *m, &h->head);
 }
 
 void send_held(struct group *g)
@@ -63,7 +69,7 @@ void send_plain(struct group *g, const struct core_message *m)
     witness_mark_vote(g, &marked);
     if (m->type == CORE_APPEND_ENTRIES) marked.degraded = g->degraded.is_reported;
     if (m->type == CORE_APPEND_ENTRIES) count_append(g, m);
-    message_encode(&marked, &head);
+    encode(g, marked, &head);
     send_head(g, m->peer, buf_slice(&head));
     buf_close(&head);
 }
@@ -76,7 +82,7 @@ void send_entries(struct group *g, const struct core_message *m)
     for (uint32_t i = 0; i < m->entry_count; i++) wanted += m->entries[i]->part_count;
     bool many = wanted > SEND_PARTS_MAX;
     count_append(g, m);
-    message_encode(m, &head);
+    encode(g, *m, &head);
     for (uint32_t i = 0; i < m->entry_count; i++)
         for (uint32_t p = 0; p < m->entries[i]->part_count; p++) {
             if (many) buf_put_slice(&joined, part_slice(m->entries[i]->parts[p]));

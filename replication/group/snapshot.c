@@ -4,7 +4,7 @@
  *
  *     u8 version (1) | u8 type | varint transfer | ...
  *     OFFER  varint index, varint term, varint manifest size  leader -> follower
- *            [varint index, varint term] of some committed entries, which version 1.0 ignores
+ *            u8 flags, [counted ancestry], [varint index, varint term] of some committed entries, which version 1.0 ignores
  *     READ   varint segment, varint offset, varint size  follower -> leader; segment 0 is the manifest
  *     DATA   the same, then the bytes                    leader -> follower
  *     GONE                                             leader -> follower: this transfer is not known

@@ -83,11 +83,19 @@ static void say_have_it(struct group *g, uint8_t from, uint64_t id, uint64_t ind
 void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r)
 {
     uint64_t index = reader_varint(r), term = reader_varint(r), size = reader_varint(r);
+    uint8_t flags = reader_left(r) ? reader_u8(r) : 0;
+    struct slice ancestry = flags & OFFER_HAS_ANCESTRY ? reader_counted(r) : (struct slice){0};
     struct incoming *in = &installs(g)->in;
     bool current = from == core_leader(g->core) && core_state(g->core) == CORE_FOLLOWER && !core_installing(g->core);
     if (g->params.rebuilds) current = rebuild_accepts_offer(g, index);
     if (g->damage.is_broken || witness_is(g, from)) return;
     if (r->failed || size > TRANSFER_MANIFEST_MAX || !current || g->now_ms < installs(g)->again_ms) return;
+    enum ancestry_verdict verdict = history_compare(g, ancestry_newest(ancestry).term, ancestry);
+    if (verdict == ANCESTRY_DIVERGED) {
+        if (ancestry_newest(ancestry).term == core_term(g->core)) /* Otherwise the offer is from before the sender's election. */
+            history_yield(g, from, (struct group_floor){.term = core_term(g->core), .index = 1});
+        return;
+    }
     if (!g->params.rebuilds && !snapshot_installing(g) && have_it(g, index, term)) {
         say_have_it(g, from, id, index, term);
         return;
@@ -105,8 +113,8 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     in->data_ms = g->now_ms;
     installs(g)->receiving = true;
     note(g, 2, "transfer_begins from=%u index=%llu", from, (unsigned long long)index);
-    in->is_dispensable = reader_left(r) && reader_u8(r);
-    in->is_unproven = !transfer_plan_shares_history(g, term, *r);
+    in->is_dispensable = flags & OFFER_IS_DISPENSABLE;
+    in->is_unproven = verdict == ANCESTRY_UNKNOWN && !transfer_plan_shares_history(g, term, *r);
     if (in->is_unproven)
         note(g, 1, "transfer_copies_all from=%u reason=\"the other replicas have restarted since this one last ran\"", from);
     ask(g);
@@ -279,6 +287,7 @@ static bool is_pointless(struct group *g)
     struct store_manifest now;
     if (g->params.rebuilds) return false;
     store_manifest(g->params.store, &now);
+    if (ancestry_at(&g->history.ancestry, g->commit).term > in->term) return true; /* It may be of another history. */
     return now.index >= in->index || core_state(g->core) == CORE_LEADER || g->applied >= in->index ||
            log_entry_term(g->params.log, g->params.id, in->index) == in->term;
 }
@@ -313,6 +322,7 @@ static void begin_install(struct group *g)
     struct incoming *in = &installs(g)->in;
     struct store_manifest m;
     store_installing(g->params.store, &m);
+    CHECK(core_state(g->core) != CORE_LEADER);
     in->told = true;
     tell_core(g, in->node, &m);
     CHECK(core_installing(g->core) && in->lsn);
@@ -344,10 +354,10 @@ static void finish_install(struct group *g)
     CHECK(g->member_count);
     g->conf_index = m.configuration_index;
     buf_clear(&g->conf);
-    buf_put_slice(&g->conf, m.configuration);
+    buf_put_slice(&g->conf, ancestry_strip(m.configuration));
     pieces_forget(g);
     g->applied = g->commit = g->snapshot_index = m.index;
-    snapshot_note_position(g, m.index, m.term);
+    history_load(g);
     core_snapshot_persisted(g->core, m.index, m.term, m.configuration_index, m.configuration, g->now_ms);
     note(g, 2, "transfer_installed index=%llu", (unsigned long long)m.index);
     say_done(g, installs(g)->in.node, installs(g)->in.id);

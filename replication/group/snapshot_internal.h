@@ -114,12 +114,14 @@ void incoming_turn(struct group *g);
 bool incoming_idle(const struct incoming *in);
 void incoming_close(struct group *g);
 
+enum { OFFER_IS_DISPENSABLE = 1, OFFER_HAS_ANCESTRY = 2 }; /* the flags of an offer */
+
 /* snapshot_plan.c */
 /* Appends some committed entries to an offer. The follower reads them, and commits as much of its log as they prove. */
 void transfer_plan_put_committed(const struct group *g, struct buf *offer);
 void transfer_plan_commit_own_log(struct group *g, struct reader *offer);
-/* Returns false if this replica may have applied entries that the sender has replaced (term_leap.h), so that a transfer must
- * reuse only what it has compared. `offer` begins with those committed entries. */
+/* For histories without names. Returns false if this replica may have applied entries that the sender has replaced (term_leap.h),
+ * so that a transfer must reuse only what it has compared. `offer` begins with those committed entries. */
 bool transfer_plan_shares_history(const struct group *g, uint64_t checkpoint_term, struct reader offer);
 /* Returns true while the follower stores the messages of these entries. */
 bool transfer_plan_awaits_own_log(struct group *g);

@@ -69,7 +69,9 @@ void snapshot_offer(struct group *g, uint8_t node)
     buf_put_varint(&b, o->index);
     buf_put_varint(&b, o->term);
     buf_put_varint(&b, transfer_source_manifest(o->source).size);
-    buf_put_u8(&b, is_dispensable(g, node));
+    struct slice ancestry = history_encode(g, 0);
+    buf_put_u8(&b, (is_dispensable(g, node) ? OFFER_IS_DISPENSABLE : 0) | (ancestry.size ? OFFER_HAS_ANCESTRY : 0));
+    if (ancestry.size) buf_put_counted(&b, ancestry);
     transfer_plan_put_committed(g, &b);
     transfer_send(g, node, &b, NULL);
 }

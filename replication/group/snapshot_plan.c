@@ -6,39 +6,32 @@
 
 enum { OWN_LOG_TIMEOUT_MS = 5000 }; /* After so long, what is only in this replica's log is fetched again. */
 
+enum { OFFER_ENTRIES_MAX = 16 };     /* An offer names the last committed entries of so many histories. */
+
 /* --- the replica's own log --- */
-
-void snapshot_note_position(struct group *g, uint64_t index, uint64_t term)
-{
-    struct applied_terms *t = &g->applied_terms;
-    if (t->last[t->newest].term != term) t->newest = (t->newest + 1) % GROUP_APPLIED_TERMS;
-    t->last[t->newest] = (struct group_floor){.term = term, .index = index};
-}
-
-void snapshot_note_applied(struct group *g, const struct entry *e)
-{
-    snapshot_note_position(g, e->index, e->term);
-}
 
 void transfer_plan_put_committed(const struct group *g, struct buf *offer)
 {
-    for (unsigned i = 0; i < GROUP_APPLIED_TERMS; i++) {
-        if (!g->applied_terms.last[i].index) continue;
-        buf_put_varint(offer, g->applied_terms.last[i].index);
-        buf_put_varint(offer, g->applied_terms.last[i].term);
+    uint64_t index = g->applied;
+    for (unsigned i = 0; i < OFFER_ENTRIES_MAX; i++) {
+        struct history_record h = ancestry_at(&g->history.ancestry, index);
+        if (!h.term) return;
+        buf_put_varint(offer, index);
+        buf_put_varint(offer, h.term);
+        index = h.first_index - 1;
     }
 }
 
-/* Histories can part only at a leap. An entry from before any leap that this replica has missed is in its history, and so is
+/* Histories without names can part only at a leap. An entry from before any leap that this replica has missed is in its history, and so is
  * everything that was committed before that entry. */
 bool transfer_plan_shares_history(const struct group *g, uint64_t checkpoint_term, struct reader offer)
 {
-    struct group_floor applied = g->applied_terms.last[g->applied_terms.newest];
+    struct group_floor applied = {.term = ancestry_at(&g->history.ancestry, g->applied).term, .index = g->applied};
     uint64_t last_term = log_entry_term(g->params.log, g->params.id, core_last_index(g->core));
     if (last_term < applied.term) last_term = applied.term;
     bool has_messages = g->params.id && applied.index && !g->params.rebuilds && !witness_is(g, g->params.node);
     if (!has_messages || !term_has_leapt(checkpoint_term, last_term)) return true;
-    for (unsigned i = 0; i < GROUP_APPLIED_TERMS && reader_left(&offer); i++) {
+    for (unsigned i = 0; i < OFFER_ENTRIES_MAX && reader_left(&offer); i++) {
         uint64_t index = reader_varint(&offer);
         uint64_t term = reader_varint(&offer);
         bool is_later = term == applied.term ? index >= applied.index : term > applied.term;
@@ -65,7 +58,7 @@ void transfer_plan_commit_own_log(struct group *g, struct reader *offer)
     const struct incoming *in = &installs(g)->in;
     if (g->params.rebuilds || !g->params.machine.ops->relocate || witness_is(g, g->params.node)) return;
     uint64_t commit = last_committed_here(g, in->index, in->term);
-    for (unsigned i = 0; i < GROUP_APPLIED_TERMS && reader_left(offer); i++) {
+    for (unsigned i = 0; i < OFFER_ENTRIES_MAX && reader_left(offer); i++) {
         uint64_t index = reader_varint(offer), term = reader_varint(offer);
         uint64_t here = offer->failed ? 0 : last_committed_here(g, index, term);
         if (here > commit) commit = here;

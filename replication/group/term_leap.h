@@ -1,7 +1,5 @@
-/* The first election after a restart skips terms (docs/internals/decisions/0050-resuming-from-snapshots.md).
- *
- * The voters may run on snapshots of their disks, and an absent one may have a later snapshot, with terms and entries that they
- * have forgotten. After the leap, their history reuses none of those terms, and Raft takes it for the newer one.
+/* Below feature level 15, histories have no names (ancestry.h), and the first election after a restart skips terms instead.
+ * Nodes that run on snapshots of their disks then reuse no term that they have forgotten.
  *
  * Pure; any thread. */
 #ifndef WARREN_REPLICATION_GROUP_TERM_LEAP_H

@@ -51,10 +51,11 @@ uint64_t timer_deadline_ms(const struct group *g)
     return common - at <= half || g->in_time ? common : moment_from(at, half);
 }
 
-/* A replica whose disk is stalled cannot store its vote, so its election would only disturb those of the others. */
+/* A replica whose disk is stalled cannot store its vote, so its election would only disturb those of the others. One
+ * that is installing a checkpoint must stay a follower, although voters on older copies of their disks would elect it. */
 bool timer_is_held(const struct group *g)
 {
-    return change_below_floor(g) || g->damage.held_until_ms || witness_is(g, g->params.node) ||
+    return change_below_floor(g) || g->damage.held_until_ms || witness_is(g, g->params.node) || snapshot_installing(g) ||
            (stall_is_stalled(g) && core_state(g->core) != CORE_LEADER);
 }
 

@@ -128,6 +128,7 @@ void witness_turn(struct group *g)
     CHECK(core_state(g->core) == CORE_FOLLOWER);
     v->request_until_ms = 0;
     v->request.disrupt_leader = true;
+    history_judge_candidate(g, &v->request);
     v->candidate_is_behind = is_behind_this_log(g, &v->request);
     core_receive(g->core, &v->request, g->now_ms);
 }

@@ -301,11 +301,6 @@ void tokens_set_members(struct tokens *t, uint64_t members)
     pthread_mutex_unlock(&t->lock);
 }
 
-void tokens_note_other_history(struct tokens *t)
-{
-    t->is_outdated = true;
-}
-
 void tokens_note_resumption(struct tokens *t)
 {
     pthread_mutex_lock(&t->lock);

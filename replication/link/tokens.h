@@ -80,8 +80,6 @@ void tokens_take_report(struct tokens *t, uint8_t node, struct slice report);
 
 /* Sets the bitmap of the other members. Call it before the first handshake, and then regularly. */
 void tokens_set_members(struct tokens *t, uint64_t members);
-/* Makes this node outdated, because the cluster has continued from copies that contradict its data. Takes no lock. */
-void tokens_note_other_history(struct tokens *t);
 /* Records that the members have chosen this disk to continue. */
 void tokens_note_resumption(struct tokens *t);
 /* Deletes that record, if this is a later process and all members have accepted it. */

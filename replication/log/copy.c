@@ -30,6 +30,7 @@ int log_copy_group(struct log *from, struct log *to, uint32_t group, struct err 
     if (s->first_index > 1) log_append_snapshot(to, group, s->first_index - 1, trails ? 0 : s->snapshot_term);
     int code = copy_entries(from, to, group, err);
     if (!code && trails) log_trim(to, group, s->snapshot_index, s->snapshot_term, s->first_index);
+    if (!code && s->commit_index && s->commit_index <= s->last_index) log_append_commit(to, group, s->commit_index);
     return code;
 }
 

@@ -93,6 +93,13 @@ uint64_t log_append_entry(struct log *l, uint32_t group, struct entry *entry)
     return l->next_lsn;
 }
 
+void log_append_commit(struct log *l, uint32_t group, uint64_t index)
+{
+    CHECK(index <= l->trails[group].state.last_index);
+    log_add_record(l, RECORD_COMMIT, group, index, 0, 0);
+    l->trails[group].state.commit_index = index;
+}
+
 static void replace_by_snapshot(struct log *l, uint32_t group, uint64_t index, uint64_t term)
 {
     struct trail *t = &l->trails[group];
@@ -101,6 +108,7 @@ static void replace_by_snapshot(struct log *l, uint32_t group, uint64_t index, u
     t->state.snapshot_term = term;
     t->state.first_index = index + 1;
     t->state.last_index = index;
+    t->state.commit_index = 0;
     trail_count_bytes(l, t);
 }
 

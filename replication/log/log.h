@@ -49,6 +49,7 @@ struct log_group_state {
     uint64_t snapshot_term;
     uint64_t first_index; /* of the entries present; first > last: none */
     uint64_t last_index;
+    uint64_t commit_index; /* of the last log_append_commit() that is still in the log, or 0 */
 };
 
 int log_open(struct log **log, const struct log_params *params, struct err *err);
@@ -65,6 +66,8 @@ uint64_t log_append_vote(struct log *log, uint32_t group, uint64_t term, uint64_
 /* Adds a reference to `entry`. An index at or below the last replaces everything from there on. Otherwise index = last
  * + 1. */
 uint64_t log_append_entry(struct log *log, uint32_t group, struct entry *entry);
+/* Records that the entries up to `index` are committed. The record lasts as long as they do. It needs feature level 15. */
+void log_append_commit(struct log *log, uint32_t group, uint64_t index);
 /* Everything of the group is replaced by a snapshot at this index. */
 uint64_t log_append_snapshot(struct log *log, uint32_t group, uint64_t index, uint64_t term);
 

@@ -31,6 +31,7 @@ enum record_kind {
     RECORD_TRIM,
     RECORD_MOVE,
     RECORD_MOVE_END,
+    RECORD_COMMIT,
 };
 
 /* On disk: le32 checksum | le32 payload size | u8 kind | u8 entry type | le16 locator | le32 group | le64 lsn |

@@ -23,6 +23,8 @@ static void append_copies(struct log *l, uint32_t group, struct copy *copies, si
     trail_cut_from(l, group, copies->entry->index);
     for (struct copy *c = copies; c < copies + count; c++)
         trail_append(l, group, c->entry->index, c->entry->term, c->entry->type, c->lsn, c->entry->size, c->entry);
+    const struct log_group_state *state = &l->trails[group].state;
+    if (state->commit_index && state->commit_index <= state->last_index) log_append_commit(l, group, state->commit_index);
     cache_evict(l);
 }
 

@@ -23,6 +23,7 @@ static bool read_state(struct reader *in, struct log_group_state *s)
     s->snapshot_term = reader_le64(in);
     s->first_index = reader_le64(in);
     s->last_index = s->first_index - 1;
+    s->commit_index = 0;
     return s->first_index >= 1 && s->last_index <= s->snapshot_index && s->snapshot_index < LOG_INDEX_MAX;
 }
 
@@ -104,6 +105,7 @@ static bool take_snapshot(struct log *l, struct replay *p, const struct record *
     restart_trail(l, r->group, r->index + 1);
     s->snapshot_index = r->index;
     s->snapshot_term = r->term;
+    s->commit_index = 0;
     p->base = r->index + 1;
     p->last_before = 0;
     p->known = true;
@@ -148,6 +150,9 @@ bool replay_take(struct log *l, struct replay *replays, const struct record *r, 
         return take_trim(l, p, r, payload);
     case RECORD_SNAPSHOT:
         return take_snapshot(l, p, r);
+    case RECORD_COMMIT:
+        s->commit_index = r->index;
+        return true;
     case RECORD_VOTE:
         s->term = r->term;
         s->voted_for = r->index;

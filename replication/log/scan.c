@@ -80,7 +80,7 @@ static bool read_record(struct scanned *f, struct record *r, struct slice *paylo
     if (f->at + RECORD_HEADER_SIZE > f->size) return false;
     load(f, f->at + RECORD_HEADER_SIZE);
     uint8_t *bytes = f->bytes + f->at;
-    if (!flipped && (bytes[KIND_AT] < RECORD_FRAME || bytes[KIND_AT] > RECORD_MOVE_END)) return false;
+    if (!flipped && (bytes[KIND_AT] < RECORD_FRAME || bytes[KIND_AT] > RECORD_COMMIT)) return false;
     memcpy(&position, bytes + POSITION_AT, sizeof position);
     memcpy(&size, bytes + SIZE_AT, sizeof size);
     uint64_t wrong_bits = f->has_shift ? position ^ (f->at + f->shift) : 0;

@@ -24,7 +24,7 @@ target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_
     node_protocols_kafka_session)
 
 add_executable(warren-sim main.c bug_search.c swarm/quota.c swarm/run.c swarm/scenarios.c)
-target_sources(warren-sim PRIVATE swarm/full_rebuild.c swarm/held_queue.c swarm/service.c)
+target_sources(warren-sim PRIVATE swarm/full_rebuild.c swarm/held_queue.c swarm/reverts.c swarm/reverts_disk.c swarm/service.c)
 target_link_libraries(warren-sim sim_swarm sim_cluster)
 
 # The shipped salvage, without its parts that need node/runtime/shard.
@@ -106,6 +106,7 @@ foreach(scenario rebuild-in-pieces late-queue late-half-message new-witness last
     sim_seeds(${scenario} 1 3 20 warren-sim --swarm --scenario ${scenario} --run 1000)
 endforeach()
 sim_seeds(jms 1 5 100 warren-sim --swarm --scenario jms --run 1000)
+sim_seeds(snapshots 1 10 100 warren-sim --swarm --scenario snapshots --run 1000)
 sim_seeds(salvage 1 20 100 warren-sim --swarm --scenario salvage --run 1000)
 foreach(seed 277 533)
     warren_test(sim/full-disks-${seed} warren-sim --seeds ${seed}-${seed} --full-disks)

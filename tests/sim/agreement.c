@@ -2,11 +2,12 @@
  * crashes. */
 #include "base/hash.h"
 #include "replication/group/generation.h"
+#include "replication/group/group_internal.h"
 #include "tests/sim/exceptions.h"
 #include "tests/sim/sim.h"
 
 struct point {
-    uint64_t entry, digest;
+    uint64_t entry, digest, history;
     uint8_t node;
 };
 
@@ -15,6 +16,7 @@ struct agreement {
     struct point *points[SIM_GROUPS]; /* by index */
     size_t capacity[SIM_GROUPS];
     uint32_t generation[SIM_GROUPS]; /* of the points */
+    bool has_forks;
 };
 
 struct agreement *agreement_create(struct world *w)
@@ -30,16 +32,9 @@ void agreement_destroy(struct agreement *a)
     mem_free(a);
 }
 
-uint64_t agreement_last_index(const struct agreement *a, uint32_t group)
+void agreement_allow_forks(struct agreement *a)
 {
-    uint64_t end = a->capacity[group];
-    while (end && !a->points[group][end - 1].node) end--;
-    return end ? end - 1 : 0;
-}
-
-void agreement_rewind(struct agreement *a, uint32_t group, uint64_t index)
-{
-    while (++index < a->capacity[group]) a->points[group][index] = (struct point){0};
+    a->has_forks = true;
 }
 
 static uint64_t hash_entry(const struct entry *e)
@@ -66,8 +61,12 @@ void agreement_applied(struct agreement *a, uint8_t node, uint32_t group, const 
         memset(a->points[group] + before, 0, (a->capacity[group] - before) * sizeof(struct point));
     struct point *p = &a->points[group][e->index];
     uint64_t entry = hash_entry(e);
-    if (!p->node) {
-        *p = (struct point){entry, digest, node};
+    const struct group *g = node_group(a->w->nodes[node], group); /* NULL while the node starts */
+    if (!g && a->has_forks) return;
+    /* A forced recovery writes its entries in a new term, before that has a name. */
+    uint64_t history = (g ? ancestry_id_at(&g->history.ancestry, e->index) : 0) + hash_u64(e->term);
+    if (!p->node || (a->has_forks && p->history != history)) {
+        *p = (struct point){entry, digest, history, node};
         return;
     }
     unsigned long long index = e->index;

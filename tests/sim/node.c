@@ -259,7 +259,6 @@ static void io_opens(void *self, struct group_params *params)
     const struct sim_bugs *bugs = &n->w->options.bugs;
     params->trailing_bytes = 4 << 10;
     params->trailing_entries = 8;
-    if (exception_if("restarts-hidden", n->w->hides_restarts && params->has_restarted)) params->has_restarted = false;
     params->unsynced_bytes = !n->w->options.trap && n->w->options.seed % 4 == 1 ? 8 * (uint64_t)piece_bytes(&n->w->options) : 0;
     params->piece_bytes = piece_bytes(&n->w->options);
     if (n->w->swarm) swarm_group_params(n->w->swarm, params);

@@ -378,10 +378,8 @@ uint64_t ledger_confirmed_count(const struct ledger *l);
 struct agreement;
 struct agreement *agreement_create(struct world *w);
 void agreement_destroy(struct agreement *a);
-/* Returns the last index that any replica has applied. */
-uint64_t agreement_last_index(const struct agreement *a, uint32_t group);
-/* Forgets the entries after `index`, because the disks have gone back. */
-void agreement_rewind(struct agreement *a, uint32_t group, uint64_t index);
+/* Disks have gone back, so from now on an entry is compared only with those of its own history. */
+void agreement_allow_forks(struct agreement *a);
 /* A replica applied an entry: the same bytes and the same state at this index everywhere, always. */
 void agreement_applied(struct agreement *a, uint8_t node, uint32_t group, const struct entry *e, uint64_t digest);
 
@@ -471,7 +469,6 @@ struct world {
     unsigned log_client_count; /* 0 without --logs */
     struct ledger *ledger;
     struct agreement *agreement;
-    bool hides_restarts; /* Replicas behave as if their nodes had kept running. */
     struct placement placement;
     struct session_settings session;
     struct fleeting fleeting;

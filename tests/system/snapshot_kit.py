@@ -1,17 +1,13 @@
 """Copies the data directories of nodes and puts them back, as snapshots of virtual machines do."""
 
-import contextlib
-import re
 import shutil
 import signal
 
 import kit
-from cluster_kit import paused
 
 SNAPSHOT_SETTINGS = {"cluster.groups": 2, "shards": 2, "wal.file_size": "1MiB"}
 NO_PEERS = dict.fromkeys(f"cluster.peers.{number}" for number in (1, 2, 3))
 SENT = kit.numbered(50)
-TERM_LEAP = 256     # replication/group/term_leap.h
 
 
 def copy_data(node):
@@ -27,25 +23,11 @@ def snapshot(node):
 
 
 def take_outdated_copies(cluster, nodes):
-    """Copies the nodes as of one moment, and restarts them in turn, so that the others will recognise the copies.
-
-    Each node returns to Raft groups that have leaders. If it won an election instead, that term would leap as far as the term
-    of the restored copies does.
-    """
-    observer = kit.others(cluster, *nodes)[0]
-    with contextlib.ExitStack() as stack:
-        for node in nodes:
-            stack.enter_context(paused(node))
-        copies = [copy_data(node) for node in nodes]
-    for node in nodes:
-        kit.terminate(node)
-        running = {other.number for other in kit.others(cluster, node)}
-        kit.wait_for("the running nodes lead all Raft groups",
-                     lambda running=running: {group["leader"] for group in observer.get_json("/api/cluster/groups")} <= running)
-        kit.start(cluster, node)
-        cluster.wait_settled(kit.PATIENCE)
-    terms = [int(term) for node in nodes for term in re.findall(r"group leads group=\d+ term=(\d+)", kit.read_log(node))]
-    assert max(terms, default=0) < TERM_LEAP, "a restarted node has won an election"
+    """Copies the nodes while they are stopped together. The others will recognise the copies, because the nodes then run again."""
+    kit.terminate(*nodes)
+    copies = [copy_data(node) for node in nodes]
+    kit.start(cluster, *nodes)
+    cluster.wait_settled(kit.PATIENCE)
     return copies
 
 

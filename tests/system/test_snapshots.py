@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import json
+import re
 import subprocess
 import sys
 import uuid
@@ -136,8 +137,8 @@ def queues_with_exported(body, node):
 
 @pytest.mark.limit(400)
 @pytest.mark.parametrize("restarts", [pytest.param(1, marks=pytest.mark.extended), pytest.param(2, marks=pytest.mark.long)])
-def test_what_overruled_copies_have_confirmed_can_be_exported(restarts):
-    """The terms leap between the snapshots too. After one leap either side can win a Raft group, and after two the latest does"""
+def test_copies_that_have_served_prevail_over_later_restarts(restarts):
+    """The latest copy has the higher terms, and its messages can be exported"""
     with cluster_of(3, False) as cluster:
         *older, latest = cluster.nodes
         fill_queues(latest, SENT)
@@ -153,17 +154,11 @@ def test_what_overruled_copies_have_confirmed_can_be_exported(restarts):
         wait_until_whole(cluster)
         kit.wait_for("the latest node has caught up", lambda: all(kit.has_all(latest, queue) for queue in QUEUES))
         serve_before_the_latest_starts(cluster, copies)
-        overruled = set()
         for queue in QUEUES:
             with kit.connected(latest) as connection:
-                *first, next_body = kit.bodies_of(kit.consume(connection, queue, len(SENT) + 1))
-            assert first == SENT and next_body in (b"meanwhile", b"between")
-            if next_body == b"between":
-                overruled.add(queue)
-        assert restarts == 1 or overruled == set(QUEUES)
-        kit.terminate(*older)
-        for node in older:
-            assert overruled <= queues_with_exported(b"meanwhile", node)
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT) + 2)) == [*SENT, b"meanwhile", b"new"]
+        kit.terminate(latest)
+        assert queues_with_exported(b"between", latest) == set(QUEUES)
 
 
 def read_manifest(node):
@@ -180,7 +175,7 @@ def move_leaders(cluster, queue):
 @pytest.mark.parametrize("later", [pytest.param("elections", marks=pytest.mark.extended),
                                    pytest.param("checkpoint", marks=pytest.mark.long)])
 def test_older_copies_keep_their_messages_if_the_latest_one_recognises_none(later):
-    """Its log has higher terms than theirs, or its checkpoint has entries that they have replaced"""
+    """Its log has higher terms than theirs, or a checkpoint of entries that they have replaced. It sets those aside"""
     with kit.cluster(settings=SETTINGS | {"cluster.groups": 1, "checkpoint.log_bytes": "64KiB"}) as cluster:
         *older, latest = cluster.nodes
         fill_queues(latest, SENT)
@@ -193,7 +188,7 @@ def test_older_copies_keep_their_messages_if_the_latest_one_recognises_none(late
         if later == "checkpoint":
             manifest = read_manifest(latest)
             kit.wait_for("a checkpoint", lambda: fill_queues(latest, [bytes(100_000)]) or read_manifest(latest) != manifest)
-        fill_queues(latest, [b"lost"])
+        fill_queues(latest, [b"between"])
         kit.kill(*cluster.nodes)
         (latest.dir / "data/tokens").write_bytes(tokens)
         for node, copy in zip(older, copies):
@@ -202,14 +197,17 @@ def test_older_copies_keep_their_messages_if_the_latest_one_recognises_none(late
         fill_queues(older[0], [b"meanwhile"])
         kit.kill(older[0])
         latest.start()
-        kit.wait_for("the two histories meet", lambda: latest.is_ready() and kit.has_all(latest, QUEUES[0])
-                     or "group=1 other_history" in kit.read_log(latest))
+        kit.wait_for("the two histories meet", lambda: "group=1 other_history" in kit.read_log(latest))
         older[0].start()
         wait_until_whole(cluster)
         kit.lead(cluster, QUEUES[0], latest)
         for queue in QUEUES:
             with kit.connected(latest) as connection:
                 assert kit.bodies_of(kit.consume(connection, queue, len(SENT) + 1)) == [*SENT, b"meanwhile"]
+        kit.wait_for("the catalogue names the history",
+                     lambda: re.search(r"retired/1-.*\s[0-9a-f]{16}@\d+\s.*\smessages", on(latest, "set_aside")))
+        kit.terminate(latest)
+        assert queues_with_exported(b"between", latest) == set(QUEUES)
 
 
 @pytest.mark.long
@@ -254,7 +252,7 @@ def test_a_transfer_reuses_nothing_of_a_later_snapshot():
 @pytest.mark.long
 @pytest.mark.limit(400)
 def test_a_node_that_has_missed_restarts_is_not_damaged():
-    """The leader can no longer prove that they have one history, so the node compares its stream and keeps it"""
+    """The leader's ancestry proves that they have one history, so the node keeps its stream"""
     def append(node):
         fill(node, "stream", [bytes(20_000)] * 400, arguments={"x-queue-type": "stream"})
 
@@ -269,7 +267,7 @@ def test_a_node_that_has_missed_restarts_is_not_damaged():
         kit.start(cluster, away)
         wait_until_whole(cluster)
         log = kit.read_log(away)
-        assert "have restarted since" in log and "transfer_continues" in log and "replica broken" not in log
+        assert "transfer_continues" in log and "transfer_copies_all" not in log and "other_history" not in log
 
 
 @pytest.mark.long
@@ -418,6 +416,30 @@ def test_nodes_that_are_reverted_too_quickly_resume(moment):
             revert(second, "node data_unusable")
         wait_until_whole(cluster)
         fill_queues(first, [b"new"])
+        for queue in QUEUES:
+            with kit.connected(first) as connection:
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT)))[:len(SENT)] == SENT
+
+
+@pytest.mark.limit(400)
+@pytest.mark.parametrize("count", [pytest.param(1, marks=pytest.mark.extended), pytest.param(2, marks=pytest.mark.long)])
+def test_nodes_are_reverted_while_the_first_replaces_its_former_self(count):
+    """The cluster has admitted it, but it has not yet restarted under its new ID"""
+    with cluster_of(3, False) as cluster:
+        first, second, third = cluster.nodes
+        fill_queues(first, SENT)
+        copy_in_turn(cluster)
+        kit.kill(first, second)
+        revert(first, "node data_unusable")
+        (first.dir / "warren.conf").unlink()        # Its restart after the admission fails.
+        second.start()
+        kit.wait_for("the first node exits", lambda: not first.process.pid())
+        kit.kill(*[second, third][:count])
+        if count == 2:
+            revert(third, "node started")
+        revert(second, "node data_unusable")
+        first.start()
+        wait_until_whole(cluster)
         for queue in QUEUES:
             with kit.connected(first) as connection:
                 assert kit.bodies_of(kit.consume(connection, queue, len(SENT)))[:len(SENT)] == SENT

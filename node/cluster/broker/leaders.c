@@ -66,7 +66,7 @@ void broker_leading(struct broker *b, uint32_t group, uint64_t term, bool leads)
 {
     host_leading(b->hosts[group], term, leads);
     if (leads && group == 0) {
-        lives_tick(b); /* before anything that clients ask of this leader: what they declare is of its time */
+        lives_begin_term(b); /* before anything that clients ask of this leader: what they declare is of its time */
         host_system_flush(b->hosts[group]);
     }
     if (leads) {

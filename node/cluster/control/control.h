@@ -29,7 +29,8 @@ void membership_close(struct broker *b);
 void membership_tick(struct broker *b);
 void membership_mail(struct broker *b, struct mail *m, bool from_sibling);
 
-/* Both do nothing where the meta group is not led. */
+/* These do nothing where the meta group is not led. */
+void lives_begin_term(struct broker *b); /* Call it before the new leader takes a command from a client. */
 void lives_tick(struct broker *b); /* tells the topology which processes run */
 void seed_tick(struct broker *b);  /* proposes what a new cluster starts with, until it is there */
 

@@ -5,6 +5,7 @@
 #include "router/cluster_settings.h"
 #include "router/members.h"
 #include "router/site.h"
+#include "router/skipped_ids.h"
 
 struct chunk_writer *host_system_writer(struct host *h)
 {
@@ -79,15 +80,18 @@ static void delete_if_gone(void *arg, uint64_t queue)
     command_delete_encode(host_system_writer(r->host), queue, 0);
 }
 
-/* Nobody has deleted a queue whose declaration a forced recovery has lost, so its messages stay for an export. */
+/* Nobody has deleted a queue whose declaration the meta group has lost, so its messages stay for an export. */
 static bool keeps_lost_queue(struct host *h, const struct queue_stat *stat)
 {
     bool has_messages = stat->ready || stat->unacked || stat->delayed || stat->dead_letters_pending;
-    if (!has_messages || !site_has_lost_queue(topology_site(h->broker->params.topology), stat->id)) return false;
+    const struct topology *t = h->broker->params.topology;
+    const struct queue_record *record = topology_queue_by_id(t, stat->id);
+    if (!has_messages || (record && record->group == h->id)) return false;
+    if (!record && !skipped_ids_include(t, stat->id) && !site_has_lost_queue(topology_site(t), stat->id)) return false;
     if (!h->has_reported_lost_queue)
         broker_note(h->broker, 1,
-                    "queue kept_without_name group=%u action=\"a forced recovery has lost the declaration of a queue "
-                    "with messages; see docs/operate/recovery.md#data-that-was-set-aside\"",
+                    "queue kept_without_name group=%u action=\"the cluster has lost the declaration of a queue "
+                    "with messages; see docs/reference/nodes.md#lost-nodes-that-return\"",
                     h->id);
     h->has_reported_lost_queue = true;
     return true;

@@ -5,10 +5,13 @@
  * A leader that was out of reach then holds the chunks of nodes that know the change until it has caught up. */
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/topology_sync.h"
+#include "node/queue/port/connections.h"
+#include "replication/group/ancestry.h"
 #include "router/lives.h"
 #include "router/members.h"
 #include "router/policy.h"
 #include "router/recreation.h"
+#include "router/skipped_ids.h"
 
 enum {
     SETTINGS_SLICE = 1024,   /* queues of the topology that a group looks at in one go */
@@ -112,12 +115,15 @@ static bool may_resume(struct host *h)
     return broker_topology_confirmed(h->broker, h->resume_ticket);
 }
 
-/* The meta group will give these IDs to new queues, perhaps of another vhost, which must not get the old messages. */
-static void delete_undeclared_queues(struct host *h)
+/* The meta group would give these IDs to new queues, perhaps of another vhost, which must not get the old messages. */
+static void release_undeclared_queues(struct host *h)
 {
     uint64_t cursor = 0, last = topology_last_queue_id(h->broker->params.topology);
     struct queue_stat stat;
-    while (queue_machine_next(h->queues, &cursor, &stat))
+    bool skips = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1_2;
+    struct topology_command skip = skipped_ids_command(ancestry_id_at(group_ancestry(h->group), UINT64_MAX), h->inherited_queue);
+    if (skips && h->inherited_queue) broker_change(h->broker, &skip, NULL, NULL);
+    while (!skips && queue_machine_next(h->queues, &cursor, &stat))
         if (stat.id > last && stat.id <= h->inherited_queue) command_delete_encode(host_system_writer(h), stat.id, 0);
     h->inherited_queue = 0;
     h->settings_unsent = true; /* No declaration may pass the deletions. */
@@ -133,7 +139,7 @@ static void rewind_if_meta_group_lost_changes(struct host *h)
     if (!h->inherited_index && !h->inherited_queue) return;
     if (!h->inherited_ticket) h->inherited_ticket = broker_topology_ticket(h->broker);
     if (!broker_topology_confirmed(h->broker, h->inherited_ticket)) return;
-    delete_undeclared_queues(h);
+    release_undeclared_queues(h);
     if (!h->inherited_index) return;
     broker_note(h->broker, 1,
                 "queue topology_rewound group=%u from=%llu to=%llu action=\"the meta group was recovered from an "

@@ -1,4 +1,4 @@
-/* The cuts through which a cluster's data has passed (docs/internals/decisions/0041-timelines.md).
+/* The cuts through which a cluster's data has passed (docs/internals/decisions/0041-histories.md).
  *
  * A backup or a standby has the state at one cut. If that cut is in a cluster's history, the cluster continues that
  * state, and may replace it. The history is part of the meta group's state, so a standby and a restored cluster inherit

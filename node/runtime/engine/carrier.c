@@ -160,8 +160,10 @@ void engine_frame(struct engine *e, uint8_t node, uint8_t type, struct blob *blo
     uint8_t kind;
     if (type != ENGINE_FRAME_GROUP || !admit_frame(e, &r, &group, &kind)) return;
     uint32_t left = (uint32_t)reader_left(&r);
-    bool opens = !e->groups[group].group && group_message_opens(kind, slice_of(r.at, left));
-    if (opens && stall_disk_responds(e)) replica_open(e, group); /* else the leader asks again */
+    bool opens = !e->groups[group].group &&
+                 group_message_opens(kind, blob, offset + size - left, left, e->replicas[group].floor);
+    if (opens && stall_disk_responds(e)) replica_open(e, group);
+    else if (opens) e->awaited_replica = group + 1;
     if (!e->groups[group].group) return;
     group_receive(e->groups[group].group, node, kind, blob, offset + size - left, left, e->io->now_ms(e->io->self));
 }
@@ -382,7 +384,6 @@ void carrier_open(struct engine *e)
         .broken = group_io_broken,
         .reopen = group_io_reopen,
         .no_good_copy = group_io_no_good_copy,
-        .other_history = engine_tokens_other_history,
         .degraded = engine_witness_degraded,
         .lacks_copies = engine_witness_lacks_copies,
         .meta_contact_ms = engine_witness_meta_contact_ms,

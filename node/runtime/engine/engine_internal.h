@@ -122,6 +122,8 @@ struct engine {
     struct engine_stall stall;
     struct engine_witness witness;
     struct engine_tokens tokens;
+    uint32_t awaited_replica; /* 1 + the last group that was not opened because the disk had to be probed, or 0 */
+    bool names_histories; /* See struct group_params. */
     bool is_starting; /* The replicas are being opened for the first time. */
     struct compare_counts compare_counts;
     atomic_bool scrubbing; /* A pass is running. The other shards read this. */
@@ -179,7 +181,6 @@ void leaders_resign(struct engine *e,
 /* tokens.c */
 void engine_tokens_begin_turn(struct engine *e);
 void engine_tokens_second(struct engine *e);
-bool engine_tokens_other_history(void *self); /* for group_io */
 void engine_tokens_turn(struct engine *e); /* just before the links are written */
 void engine_tokens_close(struct engine *e);
 
@@ -223,6 +224,7 @@ void replica_open(struct engine *e, uint32_t group); /* empty; the leader fills 
 void replica_close(struct engine *e, uint32_t group);
 void replica_dropped(struct engine *e, uint32_t group, struct group_floor floor);
 void replica_unknown(struct engine *e, uint32_t group, uint64_t index, const char *what);
+void replica_open_awaited(struct engine *e);
 void replica_forget_entries(struct engine *e, uint32_t group); /* Sets `forget_lsn`. */
 int replicas_save(struct engine *e, struct err *err);          /* Writes the file `replicas`; blocks. */
 void replicas_found(struct engine *e);                         /* spare and recreated groups that begin here */

@@ -155,6 +155,7 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .awaits_source = e->rebuilds[id].awaits_source,
         .repair_counts = &e->rebuilds[id].counts,
         .stopping = &e->stopping,
+        .names_histories = &e->names_histories,
         .floor = e->replicas[id].floor,
         .log = e->log,
         .store = g->store,
@@ -390,6 +391,14 @@ void replica_open(struct engine *e, uint32_t id)
     if (may_open_new(e, id)) open_new(e, id, (struct replica){.kind = REPLICA_JOINED}); /* else the leader asks again */
 }
 
+/* A leader asks again while the probe is valid, but a candidate takes longer. */
+void replica_open_awaited(struct engine *e)
+{
+    uint32_t id = e->awaited_replica - 1;
+    e->awaited_replica = 0;
+    if (!e->groups[id].group && e->replicas[id].kind == REPLICA_DROPPED && e->replicas[id].floor.index) replica_open(e, id);
+}
+
 /* A spare or recreated group begins on the nodes that the topology names, on each when it hears of it, however late. Who has
  * held a replica of that generation is no founder any more: it would begin again without what it has forgotten. Returns false
  * if it must be called again. */
@@ -497,6 +506,7 @@ void replicas_ask(struct engine *e)
 {
     /* A node that was upgraded alone by mistake keeps its files readable for its former release. */
     bool is_upgraded = topology_level(e->topology) >= LEVEL_BEFORE_VERSION_1;
+    e->names_histories = topology_level(e->topology) >= LEVEL_OF_VERSION_1_2;
     for (uint32_t id = 0; is_upgraded && id < e->params.placement->group_count; id++) {
         if (e->groups[id].store) store_name_identities(e->groups[id].store);
         allow_store_formats(e, id);

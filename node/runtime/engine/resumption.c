@@ -5,7 +5,7 @@
 #include "replication/group/term_leap.h"
 
 enum { IS_WITNESS = 1, HAS_KEPT_RUNNING = 2, HAS_RESUMED = 4 };
-enum { IS_DAMAGED = 1, IS_LED = 2, IS_REDUNDANT = 4 };
+enum { IS_DAMAGED = 1, IS_LED = 2, IS_REDUNDANT = 4, HAS_HISTORY = 8 };
 
 void statement_encode(const struct statement *s, struct buf *bytes)
 {
@@ -22,12 +22,15 @@ void statement_encode(const struct statement *s, struct buf *bytes)
     for (unsigned node = 1; node < MEMBERS_MAX; node++) buf_put_varint(bytes, s->members[node]);
     buf_put_le32(bytes, s->group_count);
     for (const struct statement_group *g = s->groups; g < s->groups + s->group_count; g++) {
-        buf_put_u8(bytes,
-                   (g->is_damaged ? IS_DAMAGED : 0) | (g->is_led ? IS_LED : 0) | (g->is_redundant ? IS_REDUNDANT : 0));
+        buf_put_u8(bytes, (g->is_damaged ? IS_DAMAGED : 0) | (g->is_led ? IS_LED : 0) |
+                              (g->is_redundant ? IS_REDUNDANT : 0) | (g->position.history ? HAS_HISTORY : 0));
         buf_put_varint(bytes, g->position.term);
         buf_put_varint(bytes, g->position.index);
         buf_put_varint(bytes, g->position.voters);
         buf_put_varint(bytes, g->choice);
+        if (!g->position.history) continue;
+        buf_put_le64(bytes, g->position.history);
+        buf_put_le64(bytes, g->position.committed_history);
     }
 }
 
@@ -60,6 +63,10 @@ void statement_decode(struct statement *s, struct reader *r)
         g->position.index = reader_varint(r);
         g->position.voters = reader_varint(r);
         g->choice = reader_varint(r);
+        if (!(flags & HAS_HISTORY)) continue;
+        g->position.history = reader_le64(r);
+        if (!g->position.history) reader_fail(r);
+        g->position.committed_history = reader_le64(r);
     }
 }
 
@@ -84,8 +91,8 @@ static bool is_preferred(const struct statement *a, const struct statement *b, u
 {
     const struct statement_group *x = &a->groups[group];
     const struct statement_group *y = &b->groups[group];
-    if (x->position.term != y->position.term) return x->position.term > y->position.term;
-    if (x->position.index != y->position.index) return x->position.index > y->position.index;
+    if (group_position_is_ahead(x->position, y->position)) return true;
+    if (group_position_is_ahead(y->position, x->position)) return false;
     if (x->is_damaged != y->is_damaged) return y->is_damaged;
     return a->state == STATEMENT_RUNNING && b->state != STATEMENT_RUNNING;
 }
@@ -143,9 +150,14 @@ static bool copy_has_last_replica(const struct assembly *a, uint32_t group_count
 
 static bool is_ahead(const struct statement *a, const struct statement *b, uint32_t group)
 {
-    struct group_position x = a->groups[group].position;
-    struct group_position y = b->groups[group].position;
-    return x.term != y.term ? x.term > y.term : x.index > y.index;
+    return group_position_is_ahead(a->groups[group].position, b->groups[group].position);
+}
+
+/* A replica that is still being filled has missed histories without any copy being at fault. */
+bool resumption_copy_has_served(struct group_position copy, struct group_position current, uint8_t current_node)
+{
+    if (!copy.history || !current.history) return term_has_leapt(copy.term, current.term);
+    return current.voters & bit_of(current_node) && group_position_supersedes(copy, current);
 }
 
 /* Returns true if copies have elected a leader behind the back of a node that is no snapshot. Both sides can then have
@@ -158,8 +170,8 @@ static bool has_two_live_histories(const struct assembly *a, uint32_t group_coun
     for (uint32_t group = 0; group < group_count; group++) {
         const struct statement *copy = find_newest(a, a->outdated, group);
         const struct statement *current = find_newest(a, live, group);
-        if (copy && current && term_has_leapt(copy->groups[group].position.term, current->groups[group].position.term))
-            return true;
+        if (!copy || !current) continue;
+        if (resumption_copy_has_served(copy->groups[group].position, current->groups[group].position, current->node)) return true;
     }
     return false;
 }

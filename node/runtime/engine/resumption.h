@@ -3,8 +3,7 @@
  *
  * Outdated nodes do not vote, so a Raft group can be left without a majority although all members are present. Each member
  * then publishes a *statement*: how far its replicas go, and which process should continue each such group. A process that
- * all members have chosen forces its groups. Older copies that have already served have the newest logs
- * (replication/group/term_leap.h).
+ * all members have chosen forces its groups. Among diverged logs, the history that began last counts as the newest.
  * node/runtime/shard/member_poll.h carries the statements.
  *
  * Thread: any. Only the last two functions do I/O; they block, and need a stopped node. */
@@ -74,6 +73,9 @@ bool resumption_decide(struct statement *const all[static MEMBERS_MAX], uint8_t 
 /* Returns true if the members have gone back to copies from before node `self` replaced one of them, and it has no newer meta
  * group to offer. It must then become outdated, which lets them continue without the member that it has replaced. */
 bool resumption_is_forgotten(struct statement *const all[static MEMBERS_MAX], uint8_t self);
+
+/* Returns true if an outdated replica has continued its group without the replica of `current_node`, which is no copy. */
+bool resumption_copy_has_served(struct group_position copy, struct group_position current, uint8_t current_node);
 
 /* Fills the groups of `s` from the files. Fails if a WAL or a list of replicas cannot be read. */
 int resumption_read_replicas(const struct layout_change *data, const struct layout *layout, struct statement *s,

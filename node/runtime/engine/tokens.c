@@ -63,13 +63,6 @@ static void send_reports(struct engine *e, bool is_urgent)
     }
 }
 
-bool engine_tokens_other_history(void *self)
-{
-    struct engine *e = self;
-    if (e->params.tokens) tokens_note_other_history(e->params.tokens);
-    return e->params.tokens != NULL;
-}
-
 void engine_tokens_begin_turn(struct engine *e)
 {
     if (!e->params.tokens || !tokens_suspect_rollback(e->params.tokens)) return;

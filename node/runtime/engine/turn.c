@@ -236,6 +236,7 @@ void engine_turn(struct engine *e)
     broker_call_observer(e->broker);
     replicas_found(e);
     if (e->leaving && stall_disk_responds(e)) replicas_turn(e);
+    if (e->awaited_replica && stall_disk_responds(e)) replica_open_awaited(e);
     retirements_turn(e);
     rebuilds_turn(e);
     adoptions_turn(e);

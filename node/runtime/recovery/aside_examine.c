@@ -11,6 +11,7 @@
 #include "node/sites/standby/offline.h"
 #include "replication/cluster/inline_executor.h"
 #include "replication/cluster/set_aside.h"
+#include "replication/group/ancestry.h"
 #include "replication/log/scan.h"
 #include "router/cluster_identity.h"
 #include "router/json.h"
@@ -153,6 +154,16 @@ static void read_cluster(struct origin *o, struct log *log, const struct store *
     topology_destroy(t);
 }
 
+/* Returns the ID of the history of the entry at `index`, or null if it has no name. */
+static json_t *history_json(struct log *log, uint32_t group, const struct store_manifest *manifest, uint64_t index)
+{
+    struct ancestry ancestry = {0};
+    if (log || index <= manifest->index) ancestry_load(&ancestry, log, group, manifest);
+    uint64_t id = ancestry_id_at(&ancestry, index);
+    ancestry_close(&ancestry);
+    return id ? json_sprintf("%016llx", (unsigned long long)id) : json_null();
+}
+
 static void examine_replica(struct origin *o, const struct source_log *s, const char *folder, uint32_t group)
 {
     struct store *store = NULL;
@@ -178,12 +189,13 @@ static void examine_replica(struct origin *o, const struct source_log *s, const 
     if (!code && !group && !o->cluster) read_cluster(o, s->log, store);
     if (!code && group) code = replay_messages(s->log, store, group, &messages, &position, &problem);
     bool is_empty = store && (!position.index || (!code && group && !messages));
+    json_t *history = is_empty ? NULL : history_json(s->log, group, &manifest, position.index);
     if (store) store_close(store);
     if (is_empty) return;
-    json_t *replica = json_pack("{s:o, s:i, s:o, s:o, s:o, s:o, s:n}", "folder", json_slice(slice_str(folder)), "group",
+    json_t *replica = json_pack("{s:o, s:i, s:o, s:o, s:o, s:o, s:o}", "folder", json_slice(slice_str(folder)), "group",
                                 (int)group, "cluster", json_sprintf("%llu", (unsigned long long)o->cluster), "messages",
                                 code ? json_null() : json_number(messages), "index", json_number(position.index), "term",
-                                json_number(position.term), "history");
+                                json_number(position.term), "history", history);
     if (code) json_put(replica, "problem", json_slice(slice_str(problem.text)));
     json_array_append_new(o->replicas, replica);
 }

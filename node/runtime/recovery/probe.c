@@ -4,7 +4,6 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/runtime/shard/member_poll.h"
 #include "node/runtime/shard/shard_internal.h"
-#include "replication/group/term_leap.h"
 
 enum { ADDRESSES_PER_MEMBER = 2 };
 
@@ -12,7 +11,8 @@ struct probe {
     json_t *members[MEMBERS_MAX]; /* by node ID: the unreachable ones */
     const struct member_call *calls[MEMBERS_MAX][ADDRESSES_PER_MEMBER];
     uint64_t cluster;
-    uint64_t meta_term; /* of this node's last entry */
+    uint8_t node;
+    struct group_position meta; /* of this node's replica */
     struct member_poll poll;
 };
 
@@ -21,8 +21,8 @@ static void collect_addresses(struct shard *s, void *arg)
 {
     struct probe *p = arg;
     p->cluster = s->roster.cluster;
-    if (engine_group(s->engine, 0))
-        p->meta_term = group_position_of(engine_log(s->engine), engine_store(s->engine, 0), 0).term;
+    p->node = s->settings->node;
+    if (engine_group(s->engine, 0)) p->meta = group_position_of(engine_log(s->engine), engine_store(s->engine, 0), 0);
     for (unsigned node = 1; s->links && !s->links_closed && node < MEMBERS_MAX; node++) {
         if (!p->members[node]) continue;
         p->calls[node][0] = member_poll_add(&p->poll, link_peer_address(s->links, node));
@@ -34,7 +34,7 @@ static const char *name_of(const struct statement *found, const struct probe *p)
 {
     if (p->cluster && found->cluster && p->cluster != found->cluster) return "other_cluster";
     if (found->state == STATEMENT_OUTDATED)
-        return p->meta_term && term_has_leapt(found->groups[0].position.term, p->meta_term) ? "used_copy" : "older_copy";
+        return p->meta.term && resumption_copy_has_served(found->groups[0].position, p->meta, p->node) ? "used_copy" : "older_copy";
     if (found->state == STATEMENT_RUNNING) return "unconnected";
     return found->state == STATEMENT_EMPTY ? "empty" : "unusable";
 }

@@ -7,6 +7,7 @@
 #include "node/runtime/shard/shard_internal.h"
 #include "node/sites/standby/offline.h"
 #include "replication/cluster/layout.h"
+#include "replication/group/ancestry.h"
 #include "replication/group/compare.h"
 #include "router/cluster_identity.h"
 #include "router/custody.h"
@@ -158,7 +159,7 @@ struct history_query {
     json_t *reply;
 };
 
-/* Within one cluster, a term has one leader, who writes each index once. */
+/* Within one history, a term has one leader, who writes each index once. */
 static void look_at_history(struct shard *s, void *arg)
 {
     struct history_query *q = arg;
@@ -177,9 +178,13 @@ static void look_at_history(struct shard *s, void *arg)
     store_manifest(engine_store(s->engine, id), &checkpoint);
     uint64_t own_term = log_entry_term(engine_log(s->engine), id, index);
     if (!own_term && index <= checkpoint.index && checkpoint.term <= term) own_term = checkpoint.term;
+    const char *history = json_string_value(json_object_get(q->position, "history"));
+    uint64_t own_history = ancestry_id_at(group_ancestry(g), index);
+    if (own_history) own_term = ancestry_at(group_ancestry(g), index).term;
+    bool is_same_history = own_history == (history ? strtoull(history, NULL, 16) : 0);
     bool is_same_cluster = strtoull(cluster, NULL, 10) == cluster_home_id(broker_topology(shard_broker(s)));
     if (!is_same_cluster || index > status.commit_index) q->reply = json_false();
-    else if (own_term) q->reply = json_boolean(own_term == term);
+    else if (own_term) q->reply = json_boolean(own_term == term && is_same_history);
 }
 
 json_t *survey_history_has(struct node *n, const json_t *position)

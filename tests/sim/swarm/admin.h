@@ -57,6 +57,8 @@ struct snapshots {
 void snapshot_take(struct swarm *s, struct snapshot *snapshot, const struct sim_node *n);
 /* Moves the snapshot's disk, if it has one of this member, to the stopped node. */
 void snapshot_put_back(struct snapshot *snapshot, struct sim_node *n);
+/* Tells the checks of agreement and elections that disks have gone back, and can use indexes and terms again. */
+void snapshots_note_fork(struct world *w);
 /* Takes a snapshot of a node's disk from time to time. */
 void snapshots_tick(struct swarm *s, struct snapshots *snapshots);
 /* Puts snapshots of all nodes back, and resumes the cluster. Returns false, and does nothing, unless the cluster is healthy. */
@@ -67,7 +69,7 @@ void snapshots_close(struct snapshots *snapshots);
 /* Puts back snapshots of which the latest starts last, and is not recognised. Returns its node, or NULL if the cluster cannot
  * spare one. The cluster must be healthy. */
 struct sim_node *late_snapshot_restore(struct swarm *s);
-/* Returns true once that node has caught up, or has given up its data. */
+/* Returns true once that node has caught up. */
 bool late_snapshot_has_joined(struct swarm *s, struct sim_node *late);
 
 /* --- recreation.c. The state starts as all zeros. --- */

@@ -1,6 +1,5 @@
 /* Older snapshots of a majority serve before the latest one starts, and no node recognises a copy. The history between the
  * snapshots has elections and checkpoints, but no clients, so the model can demand every confirmed message. */
-#include "replication/link/tokens.h"
 #include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/copies.h"
@@ -30,7 +29,6 @@ static void run_lost_history(struct swarm *s, const struct sim_node *late, bool 
 {
     struct world *w = s->w;
     uint64_t end_ms = HISTORY_MIN_MS + swarm_soon_ms(s, HISTORY_MS);
-    w->hides_restarts = true; /* node.c applies the exception "restarts-hidden". */
     while (w->now_ms < end_ms && !w->failed) {
         s->history.now_ms = ++w->now_ms;
         for (uint8_t id = 1; id <= w->node_count; id++)
@@ -44,7 +42,6 @@ static void run_lost_history(struct swarm *s, const struct sim_node *late, bool 
         if (has_checkpoints && node_group(late, group)) group_checkpoint(node_group(late, group));
         if (leader) group_transfer(node_group(w->nodes[leader], group), 0, w->now_ms);
     }
-    w->hides_restarts = false;
 }
 
 struct sim_node *late_snapshot_restore(struct swarm *s)
@@ -52,19 +49,17 @@ struct sim_node *late_snapshot_restore(struct swarm *s)
     struct world *w = s->w;
     struct sim_node *late = swarm_any_node(s);
     struct snapshots older = {0};
-    uint64_t applied[SIM_GROUPS];
     if (exception_if("minority-only", !plan_keeps_replicas(&s->plan) || !wipes_is_minority(s->wipes, late))) return NULL;
     s->late_snapshots++;
     faults_record(s->faults, FAULT_FORCED_RECOVERY);
     stop_all(s);
-    for (uint32_t group = 0; group < SIM_GROUPS; group++) applied[group] = agreement_last_index(w->agreement, group);
     for (uint8_t id = 1; id <= w->node_count; id++)
         if (id != late->id) snapshot_take(s, &older.of[id], w->nodes[id]);
     run_lost_history(s, late, random_percent(s->random, 40));
     stop_all(s);
     world_say(w, "node %u has the latest snapshot, and starts last", late->id);
     late->start_at_ms = LATE_MIN_MS + swarm_soon_ms(s, LATE_MS);
-    for (uint32_t group = 0; group < SIM_GROUPS; group++) agreement_rewind(w->agreement, group, applied[group]);
+    snapshots_note_fork(w);
     for (uint8_t id = 1; id <= w->node_count; id++) {
         snapshot_put_back(&older.of[id], w->nodes[id]);
         copies_reset_tokens(w->nodes[id], 0);
@@ -76,10 +71,6 @@ struct sim_node *late_snapshot_restore(struct swarm *s)
 bool late_snapshot_has_joined(struct swarm *s, struct sim_node *late)
 {
     if (!late->running) return false;
-    if (tokens_are_outdated(late->tokens)) {
-        wipes_inject(s->wipes, late);
-        return true;
-    }
     for (uint32_t group = 0; group < s->w->placement.group_count; group++)
         if (node_group(late, group) && !forced_recovery_has_all_commits(s->w, late, group)) return false;
     return true;

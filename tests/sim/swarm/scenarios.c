@@ -9,6 +9,7 @@
 #include "tests/sim/swarm/full_rebuild.h"
 #include "tests/sim/swarm/held_queue.h"
 #include "tests/sim/swarm/jms.h"
+#include "tests/sim/swarm/reverts.h"
 #include "tests/sim/swarm/salvage.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -301,6 +302,11 @@ static void full_rebuild(const struct script *script)
     full_rebuild_run(script->s, script->tick);
 }
 
+static void reverts(const struct script *script)
+{
+    reverts_run(script->s, script->tick);
+}
+
 static void salvage(const struct script *script)
 {
     salvage_scenario_run(script->s, script->tick);
@@ -375,6 +381,7 @@ const struct scenario *scenario_find(const char *name)
                                                 {"rebuild-in-pieces", rebuild_in_pieces, true, false},
                                                 {"held-queue", held_queue, false, false},
                                                 {"full-rebuild", full_rebuild, true, false},
+                                                {"snapshots", reverts, false, false},
                                                 {"jms", jms, false, false}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
@@ -399,6 +406,7 @@ void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
     plan->replace_failed_after_ms = scenario->has_old_data ? 0 : REPLACE_FAILED_AFTER_MS;
     if (scenario->run == jms) plan->replace_failed_after_ms = 0;
     if (scenario->run == rebuild_in_pieces) plan_pair_with_pieces(plan);
+    if (scenario->run == reverts) reverts_adjust_plan(plan);
     if (scenario->run == full_rebuild) full_rebuild_adjust_plan(plan);
 }
 

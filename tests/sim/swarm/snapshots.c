@@ -26,6 +26,16 @@ void snapshot_take(struct swarm *s, struct snapshot *snapshot, const struct sim_
     memcpy(snapshot->data_id, n->data_id, sizeof n->data_id);
 }
 
+void snapshots_note_fork(struct world *w)
+{
+    agreement_allow_forks(w->agreement);
+    leaders_close(&w->leaders);
+    w->leaders = (struct leaders){0};
+    for (uint8_t id = 1; id <= w->node_count; id++)
+        for (struct sim_group *g = w->nodes[id]->groups; g < w->nodes[id]->groups + SIM_GROUPS; g++)
+            g->stored_term = g->stored_index = 0;
+}
+
 void snapshots_tick(struct swarm *s, struct snapshots *snapshots)
 {
     if (swarm_now_ms(s) < snapshots->next_ms || snapshots->latecomer) return;

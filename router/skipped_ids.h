@@ -1,0 +1,23 @@
+/* Queue IDs that the meta group has skipped, because a history that it has lost may have given them out
+ * (docs/internals/decisions/0041-histories.md).
+ *
+ * A queue group can outlive such a history, and still hold its queues. Their IDs must not be used again, and nobody has deleted
+ * these queues. Needs feature level 15.
+ *
+ * Pure. Thread: the topology's owner. */
+#ifndef WARREN_ROUTER_SKIPPED_IDS_H
+#define WARREN_ROUTER_SKIPPED_IDS_H
+
+#include "router/topology.h"
+
+enum { SKIPPED_RANGES_MAX = 64 /* Beyond this number, the oldest range is forgotten. */ };
+
+/* Returns the command that continues the IDs far beyond both the last one and `in_use`. The `history` of the proposer decides
+ * how far, so that two histories with one parent differ. */
+struct topology_command skipped_ids_command(uint64_t history, uint64_t in_use);
+/* Carries that command out. */
+void skipped_ids_apply(struct topology *t, const struct topology_command *c);
+/* Returns true if this topology has skipped the ID. */
+bool skipped_ids_include(const struct topology *t, uint64_t queue);
+
+#endif
