@@ -37,6 +37,8 @@
  * size, because a queue name is too short for all of them. */
 #define AMQP_LINK_OFFSET "x-warren-offset"
 #define AMQP_LINK_STREAM_REPLY "amq.stream-end."
+/* This may follow, with the ID and the end of some histories before the previous one, newest first. */
+#define AMQP_LINK_FORMER ".h"
 /* The reply ends with this if the stream is compacted. */
 #define AMQP_LINK_COMPACTED ".compacted"
 /* Over AMQP 1.0, the attach frame of a stream has the same text in this property, with the offset of the link's first
@@ -51,6 +53,16 @@ static inline void amqp_link_put_stream_reply(struct buf *out, uint64_t stream, 
                AMQP_LINK_STREAM_DIGITS, (unsigned long long)offset);
     for (struct reader r = reader_of(points); reader_left(&r) >= sizeof(uint64_t);)
         buf_printf(out, "%0*llx", AMQP_LINK_STREAM_DIGITS, (unsigned long long)reader_le64(&r));
+}
+
+/* Appends as many of the former histories in that reply as fit into a queue name. */
+static inline void amqp_link_put_former_histories(struct buf *out, struct slice histories)
+{
+    enum { NUMBERS_MAX = 4 };
+    struct reader r = reader_of(histories);
+    if (histories.size) buf_printf(out, AMQP_LINK_FORMER);
+    for (unsigned i = 0; i < NUMBERS_MAX && reader_left(&r); i++)
+        buf_printf(out, "%0*llx", AMQP_LINK_STREAM_DIGITS, (unsigned long long)(reader_le64(&r) & INT64_MAX));
 }
 
 /* The largest frame that a broker takes from a link. It leaves room for the headers that were added to a message since

@@ -23,10 +23,4 @@ struct restart_point {
     uint64_t position;
 };
 
-/* Returns the ID that tells the message at `position` from those that other histories have there. */
-static inline uint64_t fork_point_id_at(struct fork_point fork, uint64_t position)
-{
-    return position < fork.position ? fork.previous_id : fork.id;
-}
-
 #endif

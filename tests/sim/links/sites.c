@@ -45,12 +45,9 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
     servers_node_gone((struct site *)s, node);
 }
 
-/* A queue remembers only its last fork, so a second one changes the deduplication keys of older messages. */
 void swarm_note_forced(struct swarm *s, uint64_t groups)
 {
-    (void)groups;
-    exception_if("second-recovery-skipped", true);
-    s->plan.faults[FAULT_FORCED_RECOVERY] = false;
+    (void)s, (void)groups;
 }
 
 bool swarm_close_links(struct swarm *s, uint8_t node)

@@ -5,6 +5,7 @@
 #include "node/protocols/amqp/session/channel_internal.h"
 #include "node/protocols/common/client_selector.h"
 #include "node/protocols/common/stream_reader.h"
+#include "node/queue/machine/seek_reply.h"
 #include "router/policy.h"
 
 enum {
@@ -301,7 +302,7 @@ static void deliver(struct channel *ch, struct consumer *c, uint64_t offset, con
 {
     struct session_delivery d = {
         .consumer = c->id, .place = offset, .content = *content, .blob = c->log->reader.range.bytes.blob};
-    if (c->identify) d.place ^= fork_point_id_at(ch->session->link_fork, offset);
+    if (c->identify) d.place ^= seek_reply_history_at(buf_slice(&ch->session->link_seek_reply), offset);
     d.dseq = (offset & UINT32_MAX) << 32 | c->id;
     d.content.properties = with_offset(c->log, content->properties, offset);
     c->log->unacked++;

@@ -50,17 +50,15 @@ void channel_queue_declared(struct channel *ch, const struct question *q, const 
 
 void channel_queue_tell_stream_end(struct channel *ch, const struct question *q, const struct backend_reply *reply)
 {
-    struct fork_point *fork = &ch->session->link_fork;
-    struct reader r = reader_of(reply->text); /* It is empty without a fork, and then yields zeros. */
-    fork->id = reader_le64(&r);
-    fork->previous_id = reader_le64(&r);
-    fork->position = reader_le64(&r);
+    buf_clear(&ch->session->link_seek_reply);
+    buf_put_slice(&ch->session->link_seek_reply, reply->text);
     struct buf text = {0};
     amqp_link_put_stream_reply(&text, q->queue, reply->result.position.offset, seek_reply_points(reply->text));
     struct offset_gap gap = seek_reply_join_gaps(reply->text, q->link_offset);
     if (gap.first < gap.end)
         buf_printf(&text, "%0*llx%0*llx", AMQP_LINK_STREAM_DIGITS, (unsigned long long)gap.first,
                    AMQP_LINK_STREAM_DIGITS, (unsigned long long)gap.end);
+    amqp_link_put_former_histories(&text, seek_reply_former_histories(reply->text));
     if (policy_compacts(access_topology(&ch->session->principal), q->queue)) buf_printf(&text, AMQP_LINK_COMPACTED);
     send_declare_ok(ch, buf_slice(&text), q->kind == QUESTION_LAST_BATCH, 0);
     buf_close(&text);

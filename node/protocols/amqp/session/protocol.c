@@ -43,6 +43,7 @@ static void destroy(struct conn *conn)
     buf_close(&s->mechanism);
     buf_close(&s->client_properties);
     buf_close(&s->connection_name);
+    buf_close(&s->link_seek_reply);
 }
 
 static size_t put_body(const struct conn *conn, struct buf *out, uint16_t channel, struct slice body, size_t size_max)

@@ -15,7 +15,6 @@
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/rules/counts.h"
 #include "node/protocols/rules/declare.h"
-#include "node/queue/machine/fork_point.h"
 
 struct channel;
 
@@ -48,7 +47,7 @@ struct amqp_session {
     bool offers_links;           /* connection.open-ok had AMQP_LINK_EXTENSION */
     bool is_foreign_shovel;      /* It runs on RabbitMQ or older Warren, and has no `link_id`. */
     uint64_t link_id;            /* the client's AMQP_LINK_ID; 0: it is no shovel or federation link */
-    struct fork_point link_fork; /* of the stream whose end that link last asked for, which is its source */
+    struct buf link_seek_reply; /* of the stream whose end that link last asked for, which is its source */
     bool blocked_told;           /* connection.blocked was sent */
     bool failure_close;
     bool challenged; /* START: connection.secure was sent, for `claimed_user` */

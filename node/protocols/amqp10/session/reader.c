@@ -174,6 +174,7 @@ void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, 
 {
     struct buf text = {0};
     amqp_link_put_stream_reply(&text, r->link->queue, r->stream.offset, seek_reply_points(reply->text));
+    amqp_link_put_former_histories(&text, seek_reply_former_histories(reply->text));
     if (policy_compacts(access_topology(r->stream.publisher->principal), r->link->queue))
         buf_printf(&text, AMQP_LINK_COMPACTED);
     size_t map = amqp10_open_map(out);

@@ -125,6 +125,8 @@ enum machine_change {
 
     /* A delivery with automatic acknowledgement frees its message's deduplication key. */
     SINCE_AUTO_ACKS_FREE_KEYS = MACHINE_VERSION_1_2,
+    /* Messages keep the ID of their history through further forks. */
+    SINCE_FORMER_HISTORIES = MACHINE_VERSION_1_2,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

@@ -13,6 +13,7 @@
 #include "node/queue/machine/browse.h"
 #include "node/queue/machine/clock.h"
 #include "node/queue/machine/core/compat.h"
+#include "node/queue/machine/core/former_histories.h"
 #include "node/queue/machine/core/part.h"
 #include "node/queue/machine/port_table.h"
 
@@ -45,6 +46,7 @@ struct queue_machine {
     uint64_t run_number;     /* of the newest stream segment */
     struct ledger_counts ledger;
     struct fork fork;
+    struct former_histories former_histories;
 
     /* Only the queues part adds and removes ports and queues, and only it can look into them. */
     struct port_table ports;

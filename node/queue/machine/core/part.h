@@ -53,6 +53,7 @@ enum block_id {
     BLOCK_LARGEST,
     BLOCK_TRANSACTIONS,
     BLOCK_COMPACTION,
+    BLOCK_FORMER_HISTORIES,
     BLOCK_COUNT
 };
 
@@ -85,6 +86,7 @@ enum section {
     SECTION_LARGEST = 70,
     SECTION_TRANSACTIONS = 74,
     SECTION_COMPACTION = 75,
+    SECTION_FORMER_HISTORIES = 85,
 };
 
 struct state_block {

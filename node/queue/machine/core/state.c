@@ -22,6 +22,8 @@ static void open_state(struct queue_machine *m)
 static void close_state(struct queue_machine *m)
 {
     pile_close(&m->pinned);
+    mem_free(m->former_histories.items);
+    m->former_histories = (struct former_histories){0};
 }
 
 static bool is_pristine(const struct queue_machine *m)
@@ -74,6 +76,7 @@ static void promote(struct queue_machine *m, const struct promotion *p)
     m->entry_removals = m->entry_skips = m->entry_urgent = 0;
     m->entry_unacked = queue_machine_unacked(m);
     if (!p->is_recovery) change_cluster(m, p);
+    if (p->is_fork) queues_note_former_histories(m);
     if (p->is_fork)
         m->fork = (struct fork){.id = p->fork_id,
                                 .previous_id = p->fork_id ? m->fork.id : 0,
@@ -181,4 +184,6 @@ const struct machine_part core_part = {
     .blocks[BLOCK_ACCOUNTING] = {SECTION_ACCOUNTING, machine_is_accounting, NULL, restore_accounting,
                                  digest_accounting},
     .blocks[BLOCK_FORK_IDS] = {SECTION_FORK_IDS, has_fork_id, NULL, fork_restore_ids, digest_fork_ids},
+    .blocks[BLOCK_FORMER_HISTORIES] = {SECTION_FORMER_HISTORIES, former_histories_exist, NULL, former_histories_restore,
+                                       former_histories_encode},
 };

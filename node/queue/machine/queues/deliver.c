@@ -97,10 +97,8 @@ void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t 
     e->dseq = dseq;
     e->number = dedup_place(item->level, item->number) + 1; /* it keeps that place when it comes again */
     if (q->upgraded && item->number >= q->levels[item->level]->upgrade_next) e->number |= DELIVER_PLACE_AFTER_UPGRADE;
-    if (m->fork.id) {
-        struct fork_point fork = {m->fork.id, m->fork.previous_id, q->levels[item->level]->fork_next};
-        e->number ^= fork_point_id_at(fork, item->number);
-    }
+    bool is_before_fork = item->number < q->levels[item->level]->fork_next;
+    if (m->fork.id) e->number ^= is_before_fork ? former_histories_id_at(m, q->id, item->level, item->number) : m->fork.id;
     if (port->parts.mqtt)
         e->number = dedup_place(item->level, item->number) + 1; /* Its session's record has this form. */
     e->consumer = item->consumer;

@@ -52,6 +52,22 @@ void queues_close_node_ports(struct queue_machine *m)
     }
 }
 
+void queues_note_former_histories(struct queue_machine *m)
+{
+    struct former_histories list = {0};
+    uint64_t id = m->fork.previous_id;
+    if (!m->fork.id || !machine_has(m, SINCE_FORMER_HISTORIES)) return;
+    for (size_t i = 0; i < m->queue_count; i++) {
+        const struct queue *q = m->order[i];
+        for (uint16_t level = 0; level < q->level_count; level++)
+            if (q->levels[level])
+                former_histories_carry(m, &list, (struct former_history){q->id, id, q->levels[level]->fork_next, level});
+        former_histories_carry(m, &list, (struct former_history){q->id, id, q->fork_offset, FORMER_STREAM});
+    }
+    mem_free(m->former_histories.items);
+    m->former_histories = list;
+}
+
 void queues_promote(struct queue_machine *m, const struct promotion *p)
 {
     if (!p->is_fork) return;

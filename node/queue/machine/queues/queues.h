@@ -127,6 +127,8 @@ void queues_resume(struct queue_machine *m, struct effects *effects);
 void queues_rewind(struct queue_machine *m);
 /* Closes the ports of all nodes for a promotion, and gives their clients time to return. */
 void queues_close_node_ports(struct queue_machine *m);
+/* Records the history that stops being the previous one. Call it before a fork changes anything. */
+void queues_note_former_histories(struct queue_machine *m);
 /* The share of the queues in machine_list_contents() and machine_find_contents(). */
 enum machine_listing queues_list_contents(struct queue_machine *m, uint32_t segment, struct content_name *cursor,
                                           struct buf *items);

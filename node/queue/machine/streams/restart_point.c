@@ -1,5 +1,6 @@
 /* Tells shovels where a stream's offsets may have been reused (fork_point.h). */
 #include "node/queue/machine/restart_id.h"
+#include "node/queue/machine/seek_reply.h"
 #include "node/queue/machine/streams/private.h"
 
 void streams_note_restart(struct queue_machine *m, uint64_t wall_ms)
@@ -25,6 +26,12 @@ void stream_put_points(const struct queue_machine *m, const struct queue *q, uin
     if (!has_restart_point) return;
     buf_put_le64(b, m->streams->restart_ms + 1);
     buf_put_le64(b, stream_of(q)->restart_offset);
+    size_t count;
+    const struct former_history *former = former_histories_of(m, id, FORMER_STREAM, &count);
+    while (count--) {
+        buf_put_le64(b, SEEK_REPLY_FORMER | former[count].id);
+        buf_put_le64(b, former[count].end);
+    }
     const struct offset_gaps *gaps = &stream_of(q)->segments.gaps;
     for (size_t i = 0; i < gaps->count; i++) {
         buf_put_le64(b, gaps->items[i].first);

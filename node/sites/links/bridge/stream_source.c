@@ -60,15 +60,28 @@ static void rewind_to(struct stream_source *s, uint64_t offset)
     if (s->newest.next_offset > offset) s->newest = (struct stream_fingerprint){0};
 }
 
-/* After a failover or a restore of the source, offsets that the shovel has read can belong to new messages. If it has
- * missed a fork, it cannot know how much the two histories share. */
-static void follow_fork(struct stream_source *s, struct reader *r)
+/* Returns where the stream has left the history `id`, or 0 if the reply does not name it among the former ones. */
+static uint64_t end_of_former_history(struct slice reply, uint64_t id)
+{
+    const uint8_t *at = memmem(reply.data, reply.size, AMQP_LINK_FORMER, strlen(AMQP_LINK_FORMER));
+    struct reader r = reader_of(reply);
+    uint64_t former;
+    uint64_t end;
+    if (!at) return 0;
+    reader_bytes(&r, (size_t)(at - reply.data) + strlen(AMQP_LINK_FORMER));
+    while (read_hexadecimal(&r, &former) && read_hexadecimal(&r, &end))
+        if (former == id) return end;
+    return 0;
+}
+
+/* After a failover or a restore of the source, offsets that the shovel has read can belong to new messages. */
+static void follow_fork(struct stream_source *s, struct reader *r, struct slice reply)
 {
     struct fork_point fork;
     if (!read_hexadecimal(r, &fork.id) || !read_hexadecimal(r, &fork.previous_id) ||
         !read_hexadecimal(r, &fork.position))
         fork = (struct fork_point){0};
-    uint64_t shared = fork.previous_id == s->fork_id ? fork.position : 0;
+    uint64_t shared = fork.previous_id == s->fork_id ? fork.position : end_of_former_history(reply, s->fork_id);
     if (fork.id != s->fork_id) rewind_to(s, shared);
     s->fork_id = fork.id;
 }
@@ -100,7 +113,7 @@ void stream_source_looked(struct stream_source *s, struct slice reply)
         rewind_to(s, 0);
     }
     uint64_t known_fork = s->fork_id;
-    follow_fork(s, &r);
+    follow_fork(s, &r, reply);
     follow_restart(s, &r, s->fork_id != known_fork);
     s->kind = STREAM_CERTAIN;
     s->id = id;

@@ -356,9 +356,10 @@ static void a_stream_that_is_replaced_under_its_consumer_is_read_from_the_start(
 
 static uint64_t offset_after_fork(uint64_t known_fork, uint64_t next)
 {
-    /* Stream 7 ends at 48. Fork 3 branched from fork 1 at offset 16. */
+    /* Stream 7 ends at 48. Fork 3 branched from fork 1 at offset 16, and that from fork 2 at offset 12. */
     static const char reply[] = AMQP_LINK_STREAM_REPLY "00000000000000070000000000000030"
-                                                       "000000000000000300000000000000010000000000000010";
+                                                       "000000000000000300000000000000010000000000000010" AMQP_LINK_FORMER
+                                                       "0000000000000002000000000000000c";
     struct stream_source s = {.kind = STREAM_CERTAIN, .id = 7, .has_next = true, .next = next, .fork_id = known_fork};
     stream_source_looked(&s, slice_str(reply));
     assert_int_equal(s.fork_id, 3);
@@ -371,6 +372,7 @@ static void a_fork_of_the_source_rewinds_to_the_shared_history(void **state)
     assert_int_equal(offset_after_fork(3, 40), 40);
     assert_int_equal(offset_after_fork(1, 40), 16);
     assert_int_equal(offset_after_fork(1, 9), 9);
+    assert_int_equal(offset_after_fork(2, 40), 12);
     assert_int_equal(offset_after_fork(0, 9), 0);
 }
 
