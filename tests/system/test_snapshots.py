@@ -463,7 +463,7 @@ def test_a_single_copy_with_an_only_replica_waits_for_the_operator():
         take_outdated_copy(cluster, node)
         kit.kill(node)
         revert(node, "node data_unusable")
-        kit.wait_for("the advice", lambda: "--salvage" in str(findings(other).get("lost_group")))
+        kit.wait_for("the advice", lambda: "set_aside export" in str(findings(other).get("lost_group")))
         kit.wait_for("the first advice", lambda: "Put the current disk" in findings(other)["lost_group"]["options"][0]["action"])
         on(other, "recover", "continue-without", node.name, "--force")
         on(other, "recover", "recreate", group, "--force")
