@@ -25,10 +25,16 @@ def publish(node, kind, bodies):
 @pytest.mark.parametrize("kind, size", [("stream", 64 << 10), ("queue", MIB + 1000)], ids=["stream", "queue"])
 def test_survives_a_kill_of_all_nodes(kind, size):
     """Borrowed messages, whole or replicated in fragments, are delivered after a restart, and a deletion frees their links"""
-    bodies = incompressible(0, 40 * MIB // size, size)
+    bodies = []
     with kit.cluster(settings=WRITE_ONCE_SETTINGS) as cluster:
-        publish(cluster.nodes[0], kind, bodies)
-        kit.wait_for("a node has borrowed from its log", lambda: any(wal_links(node) for node in cluster.nodes))
+        def borrows_from_more():
+            """A new log lends nothing while publishers outrun the preparation of its files."""
+            more = incompressible(len(bodies), 40 * MIB // size, size)
+            publish(cluster.nodes[0], kind, more)
+            bodies.extend(more)
+            return any(wal_links(node) for node in cluster.nodes)
+
+        kit.wait_for("a node has borrowed from its log", borrows_from_more, interval=0.5)
         kit.kill_and_start(cluster, *cluster.nodes)
         assert read_all(cluster.nodes[1], kind, len(bodies)) == bodies, "the messages are not those that were sent"
         with kit.connected(cluster.nodes[0]) as connection:
