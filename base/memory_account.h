@@ -25,8 +25,10 @@ enum memory_use {
     /* These are claimed before they are used (base/memory_claim.h). */
     USE_INPUT,  /* messages from their first byte until flow control bounds them */
     USE_OUTPUT, /* large reads and deliveries */
-    USE_LINKS,  /* Links and HTTP requests can wait for the first two while they hold claims, so they have their own uses. */
-    USE_HTTP,
+    /* HTTP requests can wait for the uses before theirs while they hold claims. */
+    USE_LOADS,    /* stored messages that requests are loading */
+    USE_LISTINGS, /* large listings and exports, until they have been sent */
+    USE_OPERATOR, /* the same on the local socket, which must not wait for other clients */
     /* Channels and connections own these. */
     USE_UNREAD, /* the large bodies that clients have not read */
     USE_TRANSACTIONS,
@@ -39,13 +41,14 @@ enum memory_use {
     USE_LOOKAHEAD,
     USE_ANNOTATIONS,
     USE_ALL_ANNOTATIONS, /* with those of pending messages */
+    USE_OFFSETS,
     /* The resident memory does not show these. */
     USE_SOCKETS,  /* the kernel's buffers */
     USE_RESERVED, /* what claims have been granted, and do not use yet */
     USE_WANTED,   /* what waiting claims ask for; it does not lower what is free */
     MEMORY_USES
 };
-enum { CLAIMED_USES = USE_HTTP + 1 };
+enum { CLAIMED_USES = USE_OPERATOR + 1 };
 
 /* The sums of all shards. It starts zeroed. */
 struct memory_totals {

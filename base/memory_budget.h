@@ -9,9 +9,6 @@ enum memory_share {
     MEMORY_CACHES = 48,       /* the most that all caches take while memory is free (enum memory_cache) */
     MEMORY_PUBLISHES = 8,     /* messages that are not committed yet */
     MEMORY_DELIVERIES = 6,    /* With the buffers of the output, a delivery takes up to three times its size. */
-    MEMORY_READS = 4,         /* With its conversions and the output, a large read takes up to four times its size. */
-    MEMORY_LINKS = 8,         /* messages that shovels and federation links hold */
-    MEMORY_HTTP = 8,          /* listings and exports that have not been sent yet */
     MEMORY_SOCKETS = 6,       /* the kernel's buffers in each direction, beyond those that a connection begins with */
 };
 

@@ -19,7 +19,7 @@ static struct memory_totals *totals_of(struct memory_account *a)
 
 static unsigned account_count(struct memory_account *a)
 {
-    return a->totals ? atomic_load(&a->totals->accounts) : 1;
+    return a->totals ? (unsigned)u64_max(atomic_load(&a->totals->accounts), 1) : 1;
 }
 
 /* Each account has its own part, so a busy shard cannot starve the others. */

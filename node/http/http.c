@@ -32,7 +32,7 @@ int http_open(struct http **out, const struct http_params *params, struct err *e
     pthread_mutex_init(&h->plugins_lock, NULL);
     h->guesses = guess_create();
     h->lobby = lobby_create(HTTP_CONNECTIONS_MAX, server_send_away);
-    h->budget = http_budget_create(node_settings(params->node)->memory_limit);
+    h->budget = http_budget_create(params->node);
     h->closer = closer_open();
     snprintf(h->address, sizeof h->address, "%s", *params->address ? params->address : params->tls.address);
     h->restore_inbox = restore_inbox_open(params->node);

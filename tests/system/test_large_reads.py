@@ -12,7 +12,6 @@ from kafka.protocol.fetch import FetchRequest
 import kafka_kit
 import kit
 import stream_client
-from ctl_kit import Tools
 from http_api import Api
 from link_kit import set_shovel_between
 from protocol_kit import ask_without_reading, small_node, stuck_amqp
@@ -124,10 +123,9 @@ def test_blocked_links(source):
 @pytest.mark.parametrize("has_file", [True, False])
 def test_message_beyond_the_memory_of_links(has_file):
     """Shovels of both protocols move it, also if their temporary files cannot be created"""
-    bodies = [NOISE[:size] for size in (MIB // 4, MIB // 4 + 1, MIB // 2)] + [NOISE * 17, b"last"]
-    with kit.cluster(nodes=1, settings={"shards": 1, "vm_memory_high_watermark.absolute": 128 * MIB}) as cluster:
+    bodies = [NOISE[:size] for size in (MIB // 4, MIB // 4 + 1, MIB // 2)] + [NOISE * 25, b"last"]
+    with kit.cluster(nodes=1, settings={"shards": 1, "vm_memory_high_watermark.absolute": 384 * MIB}) as cluster:
         node = cluster.nodes[0]
-        Tools(cluster).run("warrenctl", "set_vm_memory_high_watermark", "absolute", "4GB")  # The links keep their share.
         if not has_file:
             for number in range(1, 20):
                 (node.dir / f"data/unread-{number}.tmp").mkdir()
@@ -163,10 +161,9 @@ def test_converted_message(mib):
 
 @contextlib.contextmanager
 def blocked_shovel(mib):
-    """Yields a node whose links have 16 MiB, while a shovel holds a message for a full queue. Then awaits the message."""
-    with kit.cluster(nodes=1, settings={"shards": 1, "vm_memory_high_watermark.absolute": 128 * MIB}) as cluster:
+    """Yields a node whose links keep 24 MiB in memory, while a shovel holds a message for a full queue. Then awaits the message."""
+    with kit.cluster(nodes=1, settings={"shards": 1, "vm_memory_high_watermark.absolute": 384 * MIB}) as cluster:
         node = cluster.nodes[0]
-        Tools(cluster).run("warrenctl", "set_vm_memory_high_watermark", "absolute", "4GB")
         Api(node).put("/policies/%2F/full", {"pattern": "^out$", "definition": {"max-length": 0, "overflow": "reject-publish"}})
         with kit.connected(node) as client:
             for queue in "in", "out":
@@ -174,7 +171,7 @@ def blocked_shovel(mib):
             kit.publish(client, "in", [NOISE * mib])
             set_shovel_between(Api(node), "s", ("amqp://", "in"), ("amqp://", "out"), reconnect_delay=1)
             kit.wait_for("the shovel's first attempt", lambda: any(one.get("forwarded") for one in Api(node).get("/shovels")))
-            assert kit.metric(node, "warren_unread_files_bytes") == (mib - 16) * MIB
+            assert kit.metric(node, "warren_unread_files_bytes") == (mib - 24) * MIB
             yield node
             Api(node).delete("/policies/%2F/full")
             assert kit.bodies_of(kit.consume(client, "out", 1, timeout=120)) == [NOISE * mib]
@@ -184,7 +181,7 @@ def blocked_shovel(mib):
 @pytest.mark.extended
 def test_damaged_file_of_a_link():
     """The shovel restarts, and its source delivers the message again"""
-    with blocked_shovel(17) as node:
+    with blocked_shovel(25) as node:
         with open(node.dir / "data/unread-2.tmp", "r+b") as file:
             file.write(b"damage")
         kit.wait_for_log(node, "node spill_unreadable")

@@ -7,7 +7,7 @@
 #include "base/utf8.h"
 #include "node/formats/json/base64.h"
 #include "node/formats/json/json_amqp.h"
-#include "node/http/request/load_budget.h"
+#include "node/runtime/shard/thread_memory.h"
 
 enum {
     BLOCK_BYTES = 48 << 10,      /* A multiple of three, so that Base64 pads only the last block. */
@@ -35,10 +35,10 @@ static void add_blocks(struct get_reply *reply, enum encoding encoding, struct s
 struct get_reply *get_reply_create(struct http *http)
 {
     struct get_reply *reply = mem_zalloc(sizeof *reply);
-    uint64_t share = node_settings(http->params.node)->memory_limit / 2;
-    reply->budget.loads = http_budget_loads(http->budget, LOAD_GET);
+    uint64_t pool_bytes = thread_memory_pool_bytes(http->params.node, atomic_load(&http->fetched_bytes));
+    reply->budget.http = http;
     reply->budget.node_bytes = &http->fetched_bytes;
-    reply->budget.node_bytes_max = share && share < FETCH_NODE_BYTES_MAX ? share : FETCH_NODE_BYTES_MAX;
+    reply->budget.node_bytes_max = pool_bytes < FETCH_NODE_BYTES_MAX ? pool_bytes : FETCH_NODE_BYTES_MAX;
     add_blocks(reply, ENCODING_NONE, slice_str("["));
     return reply;
 }

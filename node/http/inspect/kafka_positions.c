@@ -8,7 +8,7 @@
 #include "base/split.h"
 #include "base/u64.h"
 #include "node/formats/json/json_amqp.h"
-#include "node/http/request/load_budget.h"
+#include "node/http/request/budget.h"
 #include "node/http/state/api_session.h"
 #include "node/protocols/rules/log_offset.h"
 #include "node/queue/content/kafka_convert.h"
@@ -183,17 +183,12 @@ bool kafka_result_visit(const struct stream_result *result, uint64_t from, kafka
     return is_readable;
 }
 
-bool kafka_reads_reserve(struct request *r, struct answer *a)
+bool kafka_reads_reserve(struct request *r, struct memory_claim *claim, struct answer *a)
 {
-    if (load_budget_reserve(http_budget_loads(r->http->budget, LOAD_SCAN), KAFKA_BATCH_PLAIN_MAX)) return true;
+    if (http_budget_begin_load(r->http, claim, KAFKA_BATCH_PLAIN_MAX)) return true;
     answer_error(a, 503, "service_unavailable",
                  "other requests that browse or search messages are using this node's memory for reads; try again");
     return false;
-}
-
-void kafka_reads_release(struct request *r)
-{
-    load_budget_release(http_budget_loads(r->http->budget, LOAD_SCAN), KAFKA_BATCH_PLAIN_MAX);
 }
 
 /* --- Searching by time --- */
@@ -261,9 +256,10 @@ bool kafka_positions_seek(struct kafka_positions *all, struct request *r, struct
             answer_error(a, 503, "service_unavailable", "the search by time took too long; choose fewer partitions");
             return false;
         }
-        if (!kafka_reads_reserve(r, a)) return false;
+        struct memory_claim claim;
+        if (!kafka_reads_reserve(r, &claim, a)) return false;
         bool is_done = search_once(all, first, r, place.ms, a);
-        kafka_reads_release(r);
+        http_budget_end_load(r->http, &claim);
         if (!is_done) return false;
     }
     return true;

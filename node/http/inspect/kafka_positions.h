@@ -55,8 +55,7 @@ typedef bool kafka_record_visitor(void *arg, const struct kafka_record *record);
 bool kafka_result_visit(const struct stream_result *result, uint64_t from, kafka_record_visitor *visit, void *arg,
                         struct answer *a);
 
-/* Reserves the memory for loading and decompressing records, which kafka_reads_release() gives back. */
-bool kafka_reads_reserve(struct request *r, struct answer *a);
-void kafka_reads_release(struct request *r);
+/* Reserves the memory for loading and decompressing records, which http_budget_end_load() gives back. */
+bool kafka_reads_reserve(struct request *r, struct memory_claim *claim, struct answer *a);
 
 #endif

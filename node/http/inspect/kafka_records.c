@@ -3,6 +3,7 @@
 #include "base/u64.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/inspect/kafka_positions.h"
+#include "node/http/request/budget.h"
 #include "node/http/state/caller.h"
 #include "router/kafka_topic.h"
 
@@ -179,10 +180,11 @@ static void answer_page(struct request *r, struct kafka_position *p, const struc
     bool is_forward = wanted->has_place || wanted->from >= 0;
     uint64_t offset = wanted->has_place ? p->offset : (uint64_t)(is_forward ? wanted->from : wanted->before);
     offset = u64_max(p->first, u64_min(offset, p->next)); /* Without any offset, that is the end. */
-    if (!kafka_reads_reserve(r, a)) return;
+    struct memory_claim claim;
+    if (!kafka_reads_reserve(r, &claim, a)) return;
     bool is_done = is_forward ? read_forward(&b, offset, p->next, (size_t)wanted->count, &page)
                               : read_backward(&b, offset, (size_t)wanted->count, &page);
-    kafka_reads_release(r);
+    http_budget_end_load(r->http, &claim);
     if (is_done)
         answer_json(a, json_pack("{s:O, s:o, s:o, s:o, s:o}", "records", page.records, "start", json_number(page.start),
                                  "end", json_number(page.end), "first_offset", json_number(p->first), "next_offset",

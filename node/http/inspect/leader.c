@@ -6,7 +6,7 @@
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/inspect/kafka_topic_survey.h"
 #include "node/http/request/listing.h"
-#include "node/http/request/load_budget.h"
+#include "node/http/request/budget.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/leader_wait.h"
@@ -56,17 +56,17 @@ static void find_leadership(struct shard *s, void *arg)
 /* Runs a task that loads messages of the group of `source`. The wait counts towards its time, so a long line moves fast. */
 static json_t *run_in_turn(struct http *h, const json_t *task, const json_t *source, bool *is_busy)
 {
-    struct load_budget *budget = http_budget_loads(h->budget, LOAD_SCAN);
+    struct memory_claim claim;
     struct leadership l = {(uint32_t)json_get_u64(source, "group")};
     uint64_t until_ms = node_uptime_ms(h->params.node) + json_get_u64(task, "ms");
     shard_call_any(shard_of_source(h, source), find_leadership, &l);
-    *is_busy = l.is_here && !load_budget_reserve(budget, SCAN_BYTES);
+    *is_busy = l.is_here && !http_budget_begin_load(h, &claim, SCAN_BYTES);
     if (!l.is_here || *is_busy) return NULL;
     json_t *rest = json_deep_copy(task);
     json_set_u64(rest, "ms", until_ms - u64_min(until_ms, node_uptime_ms(h->params.node)));
     json_t *reply = run_here(h, rest);
     json_decref(rest);
-    load_budget_release(budget, SCAN_BYTES);
+    http_budget_end_load(h, &claim);
     return reply;
 }
 

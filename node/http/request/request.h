@@ -8,6 +8,7 @@
 #include <jansson.h>
 
 #include "base/buf.h"
+#include "base/memory_claim.h"
 #include "node/http/request/service.h"
 #include "node/http/request/stream.h"
 #include "node/http/request/view.h"
@@ -56,6 +57,7 @@ struct request {
     bool looked_at; /* routes_look() was called */
     uint64_t body_allowance; /* bytes that the body may have beyond management.http.max_body_size */
     enum { PERMIT_NONE, PERMIT_HELD, PERMIT_REFUSED } permit; /* see budget.h */
+    struct memory_claim permit_claim;
     bool too_large;
     bool is_counted;   /* in http.unanswered_changes */
     bool undecided;    /* an auth backend could not decide something that the answer depends on */

@@ -1,6 +1,6 @@
 #include "node/http/state/message_operations.h"
 
-#include "node/http/request/load_budget.h"
+#include "node/http/request/budget.h"
 #include "node/http/state/operations.h"
 #include "node/protocols/rules/arguments.h"
 #include "node/protocols/rules/declare.h"
@@ -234,14 +234,15 @@ static bool get_next(struct api_session *s, struct fetching *f, struct refusal *
     if (!try_get(s, f, refusal)) return false;
     uint64_t bytes = LOADED_COPIES * f->large_bytes;
     if (!bytes) return true;
-    if (!load_budget_reserve(f->request->budget->loads, bytes)) {
+    struct memory_claim claim;
+    if (!http_budget_begin_load(f->request->budget->http, &claim, bytes)) {
         rule_refuse(
             refusal, REFUSED_OUTCOME_UNKNOWN,
             "no message was fetched, because other requests on this node are loading large messages; try again");
         return f->count > 0;
     }
     bool done = try_get(s, f, refusal);
-    load_budget_release(f->request->budget->loads, bytes);
+    http_budget_end_load(f->request->budget->http, &claim);
     return done;
 }
 

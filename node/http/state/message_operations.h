@@ -37,7 +37,7 @@ struct fetch_budget {
     atomic_ullong *node_bytes;
     uint64_t node_bytes_max;
     uint64_t own_bytes;
-    struct load_budget *loads;
+    struct http *http;
 };
 
 /* Adds to the share, even beyond the limit. */

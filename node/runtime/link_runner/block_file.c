@@ -1,13 +1,14 @@
 #include "node/runtime/link_runner/block_file.h"
 
 #include "base/mem.h"
-#include "base/memory_budget.h"
+#include "base/u64.h"
 #include "node/queue/port/temporary_file.h"
 #include "node/runtime/shard/node.h"
 #include "node/runtime/shard/spill_files.h"
+#include "node/runtime/shard/thread_memory.h"
 #include "node/system/logger/logger.h"
 
-enum { RETRY_MS = 10000, MESSAGE_BYTES_MIN = 32 << 20 };
+enum { RETRY_MS = 10000, MESSAGE_BYTES_MIN = 32 << 20, MESSAGE_DIVISOR = 4 };
 
 struct block_files {
     struct block_store store;
@@ -89,8 +90,13 @@ void block_file_tick(struct block_store *store)
 {
     struct block_files *files = (struct block_files *)store;
     uint64_t now_ms = node_uptime_ms(files->node);
-    store->bytes_max = memory_budget_bytes(node_settings(files->node)->memory_limit, MEMORY_LINKS, 1);
-    store->message_max = 2 * store->bytes_max > MESSAGE_BYTES_MIN ? 2 * store->bytes_max : MESSAGE_BYTES_MIN;
+    uint64_t watermark = node_settings(files->node)->memory_limit;
+    struct memory_account account = {0};
+    thread_memory_follow(files->node, &account);
+    /* A block cannot move to a file later, when others need its memory. A file holds up no link. */
+    store->bytes_max = store->can_write && watermark ? account.assured_bytes : memory_account_state_allowance(&account, now_ms);
+    /* A larger message stops its link, so this must not depend on what is free at the moment. */
+    store->message_max = watermark ? u64_max(watermark / MESSAGE_DIVISOR, MESSAGE_BYTES_MIN) : MEMORY_UNLIMITED;
     uint64_t alarm_ms = atomic_load(&files->space.totals->alarm_ms);
     store->wants_files_back = alarm_ms >= UNREAD_ALARM_MS;
     store->needs_files_back = alarm_ms >= UNREAD_ALARM_NO_ACK_MS;

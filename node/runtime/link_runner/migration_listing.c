@@ -144,7 +144,8 @@ static void release(struct migrations *all)
 
 static void limit_catalog(const struct migrations *all, struct migration_worker *w)
 {
-    uint64_t left = w->host.budget->bytes_max / CATALOG_DIVISOR;
+    /* The budget is half of what is free, and the old catalog must not make its successor too large. */
+    uint64_t left = (w->host.budget->bytes_max + (migration_catalog(w->migration)->bytes / 2)) / CATALOG_DIVISOR;
     LIST_FOR(&all->workers, link) {
         const struct migration_worker *other = LIST_ITEM(link, struct migration_worker, link);
         if (other != w) left -= u64_min(migration_catalog(other->migration)->bytes, left);

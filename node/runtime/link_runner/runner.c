@@ -12,6 +12,7 @@
 #include "node/runtime/link_runner/runner_internal.h"
 #include "node/runtime/shard/audit.h"
 #include "node/runtime/shard/socket_memory.h"
+#include "node/runtime/shard/thread_memory.h"
 #include "node/sites/links/shovel/definition.h"
 #include "node/system/logger/logger.h"
 #include "replication/sys/loop.h"
@@ -300,8 +301,7 @@ static void on_look(void *self)
 {
     struct runner *r = self;
     uint64_t now_ms = loop_now_ms(r->worker_host.loop), nodes = look_around(r);
-    uint64_t bytes = memory_budget_bytes(r->settings->memory_limit, MEMORY_LINKS, 1);
-    r->budget.bytes_max = bytes > RELAY_BYTES_MAX / 2 ? bytes : RELAY_BYTES_MAX / 2;
+    r->budget.bytes_max = thread_memory_pool_bytes(r->node, r->budget.bytes);
     block_file_tick(r->budget.store);
     net_buffer_budget_measure(&r->buffers, now_ms);
     socket_memory_note_links(r->node, &r->buffers);

@@ -10,6 +10,7 @@
 #include "node/runtime/shard/link_hold.h"
 #include "node/runtime/shard/spill_files.h"
 #include "node/runtime/shard/socket_memory.h"
+#include "node/runtime/shard/thread_memory.h"
 #include "replication/sys/loop_thread.h"
 #include "router/members.h"
 #include "tests/sim/links/files.h"
@@ -229,6 +230,27 @@ struct shard *node_shard(struct node *n, uint16_t id)
 void socket_memory_note_links(struct node *n, const struct net_buffer_budget *budget)
 {
     (void)n, (void)budget;
+}
+
+enum { RESERVE_DIVISOR = 8, POOL_BYTES = 16 << 20 };
+
+static uint64_t all_resident(void)
+{
+    return UINT32_MAX;
+}
+
+/* A node with a watermark has no free memory, and a reserve so small that large messages need files. */
+void thread_memory_follow(struct node *n, struct memory_account *a)
+{
+    a->resident_bytes = all_resident;
+    a->usable_bytes = n->settings.memory_limit;
+    a->assured_bytes = n->settings.memory_limit / RESERVE_DIVISOR;
+}
+
+uint64_t thread_memory_pool_bytes(struct node *n, uint64_t held_bytes)
+{
+    (void)held_bytes;
+    return n->settings.memory_limit ? POOL_BYTES : UINT64_MAX >> 8;
 }
 
 const struct node_settings *node_settings(const struct node *n)

@@ -57,7 +57,7 @@ bool api_call(struct fuzzer *f, request_handler *handler, json_t *parts, const c
     current_node = (uint8_t)(1 + random_below(&f->run.random, site->cluster.w->node_count));
     deadline_ms = f->run.now_ms + REPLY_MAX_MS;
     struct http http = {.params = {.node = site->nodes[current_node], .cluster_name = site->name}, .links = &links};
-    http.budget = http_budget_create(node_settings(http.params.node)->memory_limit);
+    http.budget = http_budget_create(NULL);
     struct request *request = create_request(&http, parts);
     struct answer answer = {0};
     trace(f, parts);

@@ -39,7 +39,7 @@ static size_t collect(struct request *r)
 static void large_tallies_need_a_permit(void **state)
 {
     (void)state;
-    struct http h = {.budget = http_budget_create(1)};
+    struct http h = {.budget = http_budget_create(NULL)};
     struct request first = {.http = &h};
     struct request second = first;
     assert_int_equal(collect(&first), OBJECTS);
@@ -66,7 +66,7 @@ static json_int_t get(struct stat_table *t, const char *vhost, const char *name)
 static void a_table_sums_each_object_and_needs_a_permit_to_grow(void **state)
 {
     (void)state;
-    struct http h = {.budget = http_budget_create(1)};
+    struct http h = {.budget = http_budget_create(NULL)};
     struct request r = {.http = &h};
     struct stat_table *t = stat_table_create(&r);
     put(t, "a/b", "c", 1);
