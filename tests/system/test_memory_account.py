@@ -6,6 +6,7 @@ import pytest
 from kafka.protocol.commit import OffsetCommitRequest
 
 import kit
+from http_api import Api
 from kafka_kit import kafka_cluster
 from kafka_requests import Connection
 from resource_kit import MIB, fill_queues, peak_memory
@@ -111,7 +112,7 @@ def test_publishers_that_do_not_read_returned_messages(node):
 
 
 def test_leaked_consumer_groups():
-    """New groups are refused before the alarm. Older ones still commit"""
+    """New groups are refused before the alarm. Older ones, and those of other vhosts, still commit"""
     if kit.is_sanitized():
         raise kit.Skip("a sanitizer's memory would fill the node")
     with kafka_cluster(settings={**SETTINGS, "cluster.groups": 2}) as cluster, Connection(cluster.nodes[0].kafka) as client:
@@ -127,7 +128,11 @@ def test_leaked_consumer_groups():
         assert set(errors[:200]) == {0}
         assert set(errors) == {0, INVALID_COMMIT_OFFSET_SIZE}
         assert commit("working") == 0
+        Api(node).put("/vhosts/shop", {})
+        with Connection(node.kafka) as other:
+            assert (other.log_in("shop:guest", "guest"), other.create("t"), other.commit("t", "new")) == (0, 0, 0)
         refusals = kit.metric(node, 'warren_memory_refusals_total{kind="consumer_group"}')
         assert refusals == errors.count(INVALID_COMMIT_OFFSET_SIZE)
-        assert any("node consumer_groups_limited" in line and " vhost=/ " in line for line in kit.read_log(node).splitlines())
+        assert kit.metric(node, 'warren_memory_limited_vhost_bytes{vhost="/",kind="consumer_groups"}') > 16 * MIB
+        assert any("node consumer_groups_limited" in line and ' vhost="/" ' in line for line in kit.read_log(node).splitlines())
         assert "alarm set" not in kit.read_log(node)

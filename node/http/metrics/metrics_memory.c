@@ -25,7 +25,31 @@ static void put(struct exposition *e, const char *name, const json_t *vhost, con
 
 struct account_facts {
     uint64_t free_bytes, channels, connections, refused_groups;
+    json_t *limits; /* bytes by vhost and kind */
 };
+
+static void add_limit(void *limits, struct slice vhost, const char *kind, uint64_t bytes)
+{
+    json_t *kinds = json_object_getn(limits, (const char *)vhost.data, vhost.size);
+    if (!kinds) json_object_setn_new_nocheck(limits, (const char *)vhost.data, vhost.size, kinds = json_object());
+    json_set_u64(kinds, kind, json_get_u64(kinds, kind) + bytes);
+}
+
+static void put_limits(struct exposition *own, json_t *limits)
+{
+    const char *name;
+    const char *kind;
+    json_t *kinds;
+    json_t *bytes;
+    if (json_object_size(limits))
+        expose_head(own, "memory_limited_vhost_bytes", "gauge", "Memory of each kind of state that a vhost may not add to");
+    json_object_foreach(limits, name, kinds) {
+        json_t *vhost = json_string_nocheck(name);
+        json_object_foreach(kinds, kind, bytes)
+            put(own, "memory_limited_vhost_bytes", vhost, "kind", slice_str(kind), (uint64_t)json_integer_value(bytes));
+        json_decref(vhost);
+    }
+}
 
 static void add_account(struct shard *s, void *arg)
 {
@@ -34,12 +58,13 @@ static void add_account(struct shard *s, void *arg)
     facts->channels += unacked_budget_of(shard_broker(s))->waiting_channels;
     facts->refused_groups += unacked_budget_of(shard_broker(s))->refused_consumer_groups;
     facts->connections += shard_connections_over_allowance(s);
+    vhost_states_list(&unacked_budget_of(shard_broker(s))->vhosts, add_limit, facts->limits);
 }
 
 /* Returns the number of refused consumer groups. */
 static uint64_t put_account(struct exposition *own, struct node *n)
 {
-    struct account_facts facts = {0};
+    struct account_facts facts = {.limits = json_object()};
     for (uint16_t i = 0; i < node_settings(n)->shard_count; i++) shard_call_any(node_shard(n, i), add_account, &facts);
     if (facts.free_bytes != MEMORY_UNLIMITED)
         expose(own, "memory_free_bytes", "gauge", "Memory that clients can still take, below the watermark and its reserve",
@@ -48,6 +73,8 @@ static uint64_t put_account(struct exposition *own, struct node *n)
                 "Channels in this node's replicas, and its connections, that hold more memory than the allowance");
     put(own, "memory_owners_waiting", NULL, "kind", slice_str("channel"), facts.channels);
     put(own, "memory_owners_waiting", NULL, "kind", slice_str("connection"), facts.connections);
+    put_limits(own, facts.limits);
+    json_decref(facts.limits);
     return facts.refused_groups;
 }
 

@@ -20,7 +20,6 @@ void command_kafka_group_put(struct buf *b, const struct command_kafka_group *c)
     kafka_group_pair_put(b, c->member, c->instance);
     kafka_group_pair_put(b, c->client_id, c->host);
     kafka_group_pair_put(b, c->protocol_type, c->data);
-    if (c->vhost_bytes_max) buf_put_varint(b, c->vhost_bytes_max);
 }
 
 void command_kafka_group_encode(struct chunk_writer *w, const struct command_kafka_group *c)
@@ -76,7 +75,6 @@ bool command_kafka_group_decode(struct slice payload, struct command_kafka_group
     c->host = read_at_most(&r, INT16_MAX);
     c->protocol_type = read_at_most(&r, KAFKA_GROUP_NAME_MAX);
     c->data = read_at_most(&r, KAFKA_GROUP_DATA_MAX);
-    c->vhost_bytes_max = c->op == KAFKA_GROUP_OP_COMMIT && reader_left(&r) ? reader_varint(&r) : 0;
     return !r.failed && !reader_left(&r) && has_valid_arguments(c);
 }
 

@@ -20,7 +20,7 @@ enum kafka_group_op {
     /* `data` has pairs of a member ID and an instance ID. The reply's text has one byte with the error of each. */
     KAFKA_GROUP_OP_LEAVE,
     /* Stores all offsets in `data`, or none. A group without members accepts the generation -1. If
-     * `vhost_bytes_max` refuses them, the reply's text has the varint size of the vhost's offsets in this Raft group. */
+     * they are refused for lack of memory (strict_limit.h), the reply's text is one byte. */
     KAFKA_GROUP_OP_COMMIT,
     /* Deletes the offsets of the partitions in `data`. The reply's text has one byte with the error of each. */
     KAFKA_GROUP_OP_DELETE_OFFSETS,
@@ -85,9 +85,6 @@ struct command_kafka_group {
     struct slice member, instance; /* Only a static member has an instance ID. */
     struct slice client_id, host, protocol_type;
     struct slice data;
-    /* A group gets its first offsets only while its vhost's offsets in this Raft group take less than this. The client's
-     * node derives it from its free memory. 0: there is no limit. From feature level 15 on. */
-    uint64_t vhost_bytes_max;
 };
 
 /* A forced recovery can take back records that a group has read, and give their offsets to new ones. So an offset says

@@ -19,10 +19,8 @@ struct command_window {
 /* Appends COMMAND_WINDOW. `bytes` must not be 0. */
 void command_window_encode(struct chunk_writer *w, struct command_window window);
 
-/* Appends the other form of COMMAND_WINDOW. Until this port closes, consumers without a prefetch count wait on every port of
- * the group that holds so many unacknowledged messages (node/queue/port/unacked_budget.h). A queue with 16 times as many
- * delayed retries only redelivers. */
-void command_unacked_limit_encode(struct chunk_writer *w, uint32_t messages);
+/* COMMAND_WINDOW can also carry a limit (strict_limit.h). Consumers without a prefetch count then wait on every port of the
+ * group that holds so many unacknowledged messages. A queue with 16 times as many delayed retries only redelivers. */
 
 struct queue_machine;
 /* Returns the number of unacknowledged messages in the group. Call it on the machine's thread. */

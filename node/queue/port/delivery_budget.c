@@ -80,7 +80,7 @@ void delivery_budget_open(struct broker *b)
 void delivery_budget_close(struct broker *b)
 {
     CHECK(!b->ports->delivery_budget->bytes);
-    unacked_budget_close(unacked_budget_of(b));
+    unacked_budget_close(b);
     mem_free(b->ports->delivery_budget);
 }
 

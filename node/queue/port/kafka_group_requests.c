@@ -1,15 +1,10 @@
 /* Carries requests about Kafka's consumer groups to their Raft groups. */
-#include "base/u64.h"
 #include "node/queue/machine/kafka_group_command.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/unacked_budget.h"
-#include "router/compatibility.h"
-#include "router/members.h"
-#include "router/replicas.h"
 
 enum { DESCRIPTIONS_AT_ONCE = 4 /* of a shard in one Raft group, whose replies the read budget cannot count yet */ };
-enum { LOG_AGAIN_MS = 10000 };
 
 void kafka_group_request_send(struct question *q, struct port *p)
 {
@@ -29,15 +24,6 @@ static bool may_describe(struct broker *b, uint32_t group)
     return count < DESCRIPTIONS_AT_ONCE;
 }
 
-/* A hash spreads consumer groups evenly, so each Raft group gets an equal part of the vhost's allowance. */
-static uint64_t offset_bytes_max(struct broker *b)
-{
-    const struct topology *t = b->params.topology;
-    if (topology_level(t) < LEVEL_OF_VERSION_1_2 || !compatibility_has(t, BEHAVIOUR_MEMORY_REFUSALS)) return 0;
-    uint64_t allowance = memory_account_state_allowance(memory_account_of(b), b->now_ms);
-    return allowance == MEMORY_UNLIMITED ? 0 : u64_max(allowance / topology_home_group_count(t), 1);
-}
-
 void backend_kafka_group(void *self, struct backend_channel *c, uint32_t group,
                          const struct command_kafka_group *command)
 {
@@ -50,27 +36,14 @@ void backend_kafka_group(void *self, struct backend_channel *c, uint32_t group,
     struct question *q = question_new(p->broker, c, QUESTION_KAFKA_GROUP);
     q->group = group;
     q->kafka_op = command->op;
-    struct command_kafka_group limited = *command;
-    if (command->op == KAFKA_GROUP_OP_COMMIT) limited.vhost_bytes_max = offset_bytes_max(p->broker);
-    command_kafka_group_put(&q->command, &limited);
+    command_kafka_group_put(&q->command, command);
     kafka_group_request_send(q, p);
 }
 
 void kafka_group_request_note_refusal(const struct question *q, const struct effect *reply)
 {
-    struct unacked_budget *budget = unacked_budget_of(q->broker);
-    struct command_kafka_group command;
-    if (q->kafka_op != KAFKA_GROUP_OP_COMMIT || reply->code != REPLY_OK || !reply->text.size) return;
-    budget->refused_consumer_groups++;
-    if (q->broker->now_ms < budget->log_groups_at_ms || !command_kafka_group_decode(buf_slice(&q->command), &command)) return;
-    budget->log_groups_at_ms = q->broker->now_ms + LOG_AGAIN_MS;
-    struct reader r = reader_of(reply->text);
-    broker_note(q->broker, 1,
-                "node consumer_groups_limited group=%u vhost=%.*s name=%.*s bytes=%llu action=\"the offsets of this "
-                "vhost's Kafka consumer groups take too much memory, so new groups cannot commit; delete unused "
-                "groups, or add memory\"",
-                q->group, (int)command.vhost.size, (const char *)command.vhost.data, (int)command.name.size,
-                (const char *)command.name.data, (unsigned long long)reader_varint(&r));
+    if (q->kafka_op == KAFKA_GROUP_OP_COMMIT && reply->code == REPLY_OK && reply->text.size)
+        unacked_budget_of(q->broker)->refused_consumer_groups++;
 }
 
 bool kafka_group_request_admit_reply(const struct question *q, size_t bytes)

@@ -5,14 +5,14 @@
  * port if its node fails.
  *
  * A Raft group with more unacknowledged messages than the allowance gets that allowance as the limit for each of its
- * channels. If half messages, Kafka's producers, pending messages, annotations or look-ahead exceed the allowance for
- * replicated state, the Raft groups that hold much of that kind let it grow no further.
+ * channels. vhost_state.h decides about all other replicated state.
  *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
 #define WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
 
 #include "base/memory_account.h"
+#include "node/queue/port/vhost_state.h"
 
 struct broker;
 struct broker_connection;
@@ -24,9 +24,9 @@ enum { UNACKED_BYTES = 300 }; /* of one message, by estimate */
 struct unacked_budget {
     struct memory_account account;
     uint32_t messages_max; /* of a channel in a Raft group; 0: there is no limit */
-    bool is_exceeded[MEMORY_USES];
+    struct vhost_states vhosts;
     uint64_t check_at_ms, raise_at_ms, report_at_ms, log_at_ms;
-    uint64_t refused_consumer_groups, log_groups_at_ms; /* for kafka_group_requests.c */
+    uint64_t refused_consumer_groups; /* for kafka_group_requests.c */
     uint64_t waiting_channels;   /* as of the last second */
     struct limiting_port *ports; /* by group; NULL until it is needed */
 };
@@ -38,8 +38,14 @@ struct memory_account *memory_account_of(const struct broker *b);
  * thousands of deliveries, each with its own copy, so flow control cannot bound them. */
 bool unacked_budget_admits_annotations(const struct broker_connection *c, uint32_t group);
 /* Frees its memory. The ports are freed with all others. */
-void unacked_budget_close(struct unacked_budget *budget);
-/* Call it in each turn. `machine_of` returns NULL for a group that has no replica on this shard. */
-void unacked_budget_turn(struct broker *b, struct queue_machine *(*machine_of)(struct broker *b, uint32_t group));
+void unacked_budget_close(struct broker *b);
+/* Call it in each turn. */
+void unacked_budget_turn(struct broker *b, machine_finder *machine_of);
+
+/* Compares memory with its bound. A limit that has begun ends only when a quarter of the bound is free again. */
+static inline bool memory_exceeds(uint64_t bytes, uint64_t bound, bool has_exceeded)
+{
+    return bytes > (has_exceeded ? bound - (bound / 4) : bound);
+}
 
 #endif

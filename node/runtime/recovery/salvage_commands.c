@@ -122,7 +122,6 @@ static void filter_kafka_group(struct chunk_writer *w, const struct command *c)
     struct command_kafka_group group;
     if (!command_kafka_group_decode(c->payload, &group) || group.op != KAFKA_GROUP_OP_COMMIT) return;
     group.generation = -1;
-    group.vhost_bytes_max = 0; /* The salvaged state may hold more than the one that accepted this commit. */
     command_kafka_group_encode(w, &group);
 }
 

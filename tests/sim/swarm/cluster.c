@@ -70,14 +70,20 @@ void swarm_group_params(const struct swarm *s, struct group_params *params)
     params->unsynced_bytes = s->plan.seed % 4 == 1 ? 8 * (uint64_t)params->piece_bytes : 0;
 }
 
-/* Only plans with small steps have so little memory for annotations that a limit is justified. */
-static void note_annotation_limit(struct swarm *s, const struct sim_node *n, uint32_t group, bool applies)
+/* Only plans with small steps have so little memory for annotations that a limit is justified. The log names the vhost
+ * of a new request, and one entry can hold both that request and its end. `m` is NULL for such a line. */
+static void note_annotation_limit(struct swarm *s, const struct sim_node *n, uint32_t group, const struct queue_machine *m,
+                                  const char *line)
 {
     for (unsigned queue = 0; plan_has_small_steps(&s->plan) && queue < s->plan.queue_count; queue++) {
-        struct slice vhost = slice_str(plan_vhost_name(s->plan.queues[queue].vhost));
-        const struct queue_record *record = topology_queue(node_topology(n), vhost, slice_str(plan_queue_name(queue)));
+        const char *vhost = plan_vhost_name(s->plan.queues[queue].vhost);
+        const struct queue_record *record = topology_queue(node_topology(n), slice_str(vhost), slice_str(plan_queue_name(queue)));
         struct event **event = &s->annotation_limits[queue];
+        char field[sizeof "vhost=''" + TOPOLOGY_NAME_MAX];
         if (!record || record->group != group) continue;
+        snprintf(field, sizeof field, "vhost=\"%s\"", vhost);
+        if (line && !strstr(line, field) && topology_level(node_topology(n)) >= LEVEL_OF_VERSION_1_2) continue;
+        bool applies = line || queue_machine_limits_queue(m, STATE_ALL_ANNOTATIONS, record->id);
         if (applies && !*event) *event = history_begin(&s->history, EVENT_ANNOTATION_LIMIT, queue);
         if (applies || !*event) continue;
         history_end(&s->history, *event);
@@ -88,16 +94,16 @@ static void note_annotation_limit(struct swarm *s, const struct sim_node *n, uin
 void swarm_note_annotation_limit(struct swarm *s, const struct sim_group *g)
 {
     const struct queue_machine *m = g->id ? node_queues(g->node, g->id) : NULL;
-    if (m) note_annotation_limit(s, g->node, g->id, queue_machine_has_limit(m, LIMIT_ALL_ANNOTATIONS));
+    if (m) note_annotation_limit(s, g->node, g->id, m, NULL);
 }
 
 /* Replicas never differ, and nobody finds damage unless bits have flipped. */
 void swarm_note(struct swarm *s, uint8_t node, const char *line)
 {
     static const char limited[] = "annotations_limited group=";
-    const char *request = strstr(line, limited); /* One entry can hold both this request and its end. */
+    const char *request = strstr(line, limited);
     if (request)
-        note_annotation_limit(s, s->w->nodes[node], (uint32_t)strtoul(request + strlen(limited), NULL, 10), true);
+        note_annotation_limit(s, s->w->nodes[node], (uint32_t)strtoul(request + strlen(limited), NULL, 10), NULL, line);
     witness_note_line(s, s->w->nodes[node], line);
     if (!s->w->site_hooks) catch_up_note(&s->catch_ups, s->w->nodes[node], line);
     for (uint8_t id = 1; id <= s->w->node_count && strstr(line, "forwarding_overdraws"); id++)

@@ -125,6 +125,8 @@ enum machine_change {
 
     /* A delivery with automatic acknowledgement frees its message's deduplication key. */
     SINCE_AUTO_ACKS_FREE_KEYS = MACHINE_VERSION_1_2,
+    /* The bounds of open half messages apply to each vhost. */
+    SINCE_VHOST_HALVES = MACHINE_VERSION_1_2,
     /* Messages keep the ID of their history through further forks. */
     SINCE_FORMER_HISTORIES = MACHINE_VERSION_1_2,
 };

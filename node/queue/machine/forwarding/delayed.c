@@ -155,10 +155,18 @@ static void update(struct queue_machine *m, struct schedule *s)
         return;
     }
     enum delayed_load load = s->released < delayed_page_size(m) ? DELAYED_LIGHT : DELAYED_HEAVY;
-    struct schedule_heap *heaps = s->routed < PENDING_ASSURED ? state->by_load : state->backed_up;
-    s->heap = &heaps[s->released < released_max(m) ? load : DELAYED_PAUSED];
+    bool is_limited = s->routed >= PENDING_ASSURED && queue_machine_limits_vhost(m, STATE_PENDING, s->exchange->vhost);
+    s->heap = &state->by_load[s->released < released_max(m) && !is_limited ? load : DELAYED_PAUSED];
     s->next = run_is_next(s) ? s->runs[0]->next : key_of(s->loose[0]);
     s->heap->items = heap_push(&schedule_order, s->heap->items, &s->heap->count, &s->heap->capacity, &s);
+}
+
+void delayed_follow_limits(struct queue_machine *m)
+{
+    LIST_FOR(&m->forwarding->delayed.schedules, link) {
+        struct schedule *s = LIST_ITEM(link, struct schedule, link);
+        if (s->routed >= PENDING_ASSURED) update(m, s);
+    }
 }
 
 void delayed_insert(struct queue_machine *m, struct pending_message *d)
@@ -269,10 +277,7 @@ static struct schedule *next_schedule(const struct queue_machine *m)
     const struct delayed_state *state = &m->forwarding->delayed;
     struct schedule *next = NULL;
     unsigned heaviest = state->released < 2 * released_max(m) ? DELAYED_HEAVY : DELAYED_LIGHT;
-    for (unsigned load = 0; load <= heaviest; load++) {
-        next = earlier_of(next, &state->by_load[load]);
-        if (!queue_machine_has_limit(m, LIMIT_PENDING)) next = earlier_of(next, &state->backed_up[load]);
-    }
+    for (unsigned load = 0; load <= heaviest; load++) next = earlier_of(next, &state->by_load[load]);
     return next;
 }
 
@@ -405,10 +410,7 @@ void delayed_close(struct queue_machine *m)
     }
     CHECK(!state->exchanges.count);
     map_str_close(&state->exchanges);
-    for (unsigned load = 0; load < DELAYED_LOADS; load++) {
-        mem_free(state->by_load[load].items);
-        mem_free(state->backed_up[load].items);
-    }
+    for (unsigned load = 0; load < DELAYED_LOADS; load++) mem_free(state->by_load[load].items);
 }
 
 /* --- queries --- */

@@ -20,7 +20,7 @@ enum {
 enum delayed_load {
     DELAYED_LIGHT,  /* less than a page */
     DELAYED_HEAVY,  /* It pauses while the group has twice DELAYED_RELEASED_MAX. */
-    DELAYED_PAUSED, /* DELAYED_RELEASED_MAX */
+    DELAYED_PAUSED, /* DELAYED_RELEASED_MAX, or its vhost lacks memory (STATE_PENDING) */
     DELAYED_LOADS
 };
 
@@ -33,7 +33,6 @@ struct delayed_state {
     struct map_str exchanges;
     struct list schedules, runs;                 /* oldest first; the runs include the spilled ones */
     struct schedule_heap by_load[DELAYED_LOADS]; /* the schedules that hold messages, by their next one */
-    struct schedule_heap backed_up[DELAYED_LOADS]; /* instead, those that LIMIT_PENDING pauses */
     uint64_t loose, in_runs, released;           /* messages */
     uint64_t sealable;                           /* schedules that have at least a page of loose messages */
     uint64_t last_run_number;

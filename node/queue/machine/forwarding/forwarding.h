@@ -10,6 +10,7 @@
 
 #include "node/queue/machine/core/core.h"
 #include "node/queue/machine/pending_kind.h"
+#include "node/queue/machine/usage.h"
 
 /* What only one kind of pending message has. */
 union pending_details {
@@ -85,10 +86,18 @@ bool forwarding_lane_is_long(const struct queue_machine *m, uint64_t target);
 uint64_t forwarding_from_queues(const struct queue_machine *m);
 /* Returns how many of the queue's messages have recently been forwarded beside a backlog (progress.h). */
 uint32_t forwarding_progress_of(const struct queue_machine *m, uint64_t queue);
-/* Returns the pending messages at which a source has to wait, or UINT32_MAX without LIMIT_PENDING (strict_limit.h). */
-uint32_t forwarding_source_limit(const struct queue_machine *m);
-/* Returns whether ended half messages have reached that number, so that new ones must be refused. */
-bool forwarding_limits_halves(const struct queue_machine *m);
+/* Returns the pending messages at which a queue has to wait, or UINT32_MAX without a limit (strict_limit.h). */
+uint32_t forwarding_source_limit(const struct queue_machine *m, uint64_t source);
+/* Returns whether ended half messages have reached that number, so that the vhost's new ones must be refused. */
+bool forwarding_limits_halves(const struct queue_machine *m, struct slice vhost);
+/* Pauses and resumes delayed exchanges. Call it when those limits have changed. */
+void delayed_follow_limits(struct queue_machine *m);
+/* These estimate the memory of the pending messages that could not be spilled, and its part that is mainly annotations. */
+uint64_t forwarding_unspilled_bytes(const struct queue_machine *m);
+uint64_t forwarding_annotation_bytes(const struct queue_machine *m);
+/* These find the owners of both from samples. */
+void forwarding_list_unspilled(const struct queue_machine *m, usage_cb *each, void *arg);
+void forwarding_list_annotations(const struct queue_machine *m, usage_cb *each, void *arg);
 /* Returns the number of unrouted messages. They are the only ones that cannot be spilled to disk. */
 uint64_t forwarding_unrouted_count(const struct queue_machine *m);
 /* Takes a message out of the unrouted ones. */

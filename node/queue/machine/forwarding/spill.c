@@ -265,6 +265,8 @@ uint32_t forwarding_progress_of(const struct queue_machine *m, uint64_t queue)
 
 /* --- what stays in memory --- */
 
+enum { MESSAGE_BYTES = 400, ITEM_BYTES = 64, SAMPLES = 256, LANE_SAMPLES = 16 };
+
 void spill_charge(struct queue_machine *m, struct pending_message *d, size_t bytes)
 {
     enum { COPIES = 3 }; /* The durable manifest and the next one are in memory too. */
@@ -272,28 +274,75 @@ void spill_charge(struct queue_machine *m, struct pending_message *d, size_t byt
     m->forwarding->spill.charged_bytes += (uint32_t)(COPIES * bytes);
 }
 
-uint64_t queue_machine_unspilled_bytes(const struct queue_machine *m)
+uint64_t forwarding_unspilled_bytes(const struct queue_machine *m)
 {
-    enum { MESSAGE_BYTES = 400, ITEM_BYTES = 64 };
     const struct spill_state *s = &m->forwarding->spill;
     const struct outbox *o = &m->forwarding->outbox;
     uint64_t items = s->routed_floor ? o->item_count * s->routed_floor / o->routed_count : 0;
     return ((s->routed_floor + s->retries_floor) * MESSAGE_BYTES) + (items * ITEM_BYTES) + s->charged_bytes;
 }
 
-uint64_t queue_machine_pending_annotation_bytes(const struct queue_machine *m)
+uint64_t forwarding_annotation_bytes(const struct queue_machine *m)
 {
     return m->forwarding->spill.charged_bytes;
 }
 
-uint32_t forwarding_source_limit(const struct queue_machine *m)
+/* A dead letter can outlive its queue. */
+static struct slice vhost_of_source(const struct queue_machine *m, uint64_t source)
 {
-    return queue_machine_has_limit(m, LIMIT_PENDING) ? PENDING_ASSURED : UINT32_MAX;
+    const struct queue_settings *settings = queue_machine_dead_letter_settings(m, source, &(bool){false});
+    return settings ? settings->origin.vhost : (struct slice){0};
 }
 
-bool forwarding_limits_halves(const struct queue_machine *m)
+struct sampling {
+    usage_cb *each;
+    void *arg;
+    uint64_t message_bytes, item_bytes;
+};
+
+/* Reports `d` in place of `count` messages. Each of its lanes stands for a part of it. */
+static void sample(const struct queue_machine *m, const struct sampling *s, const struct pending_message *d, uint64_t count)
 {
-    return m->forwarding->outbox.half_count >= forwarding_source_limit(m);
+    uint64_t bytes = count * (s->message_bytes + d->charged_bytes + (d->lanes * s->item_bytes)) / u64_max(d->lanes, 1);
+    s->each(s->arg, d->vhost.size ? d->vhost : vhost_of_source(m, d->source), d->source, bytes);
+}
+
+static void sample_all(const struct queue_machine *m, const struct sampling *s)
+{
+    const struct forwarding_state *state = m->forwarding;
+    LIST_FOR(&state->outbox.lane_order, link) {
+        const struct lane *lane = LIST_ITEM(link, struct lane, link);
+        uint64_t step = ((lane->end - lane->head) / LANE_SAMPLES) + 1;
+        for (uint64_t at = lane->head; at < lane->end; at += step)
+            sample(m, s, lane_item_at(lane, at)->record, u64_min(step, lane->end - at));
+    }
+    uint64_t step = (state->scheduled_count / SAMPLES) + 1;
+    for (uint64_t at = 0; at < state->scheduled_count; at += step) sample(m, s, state->scheduled[at], step);
+    const struct list *link = state->unrouted.next;
+    step = (state->unrouted_count / SAMPLES) + 1;
+    for (uint64_t at = 0; at < state->unrouted_count; at += step, link = link->next)
+        sample(m, s, LIST_ITEM(link, struct pending_message, link), step);
+}
+
+void forwarding_list_unspilled(const struct queue_machine *m, usage_cb *each, void *arg)
+{
+    sample_all(m, &(struct sampling){each, arg, MESSAGE_BYTES, ITEM_BYTES});
+}
+
+void forwarding_list_annotations(const struct queue_machine *m, usage_cb *each, void *arg)
+{
+    sample_all(m, &(struct sampling){each, arg});
+}
+
+uint32_t forwarding_source_limit(const struct queue_machine *m, uint64_t source)
+{
+    if (!queue_machine_limits_any(m, STATE_PENDING)) return UINT32_MAX;
+    return queue_machine_limits_vhost(m, STATE_PENDING, vhost_of_source(m, source)) ? PENDING_ASSURED : UINT32_MAX;
+}
+
+bool forwarding_limits_halves(const struct queue_machine *m, struct slice vhost)
+{
+    return m->forwarding->outbox.half_count >= PENDING_ASSURED && queue_machine_limits_vhost(m, STATE_PENDING, vhost);
 }
 
 /* --- the manifest --- */

@@ -61,11 +61,38 @@ static void disregard_last_check(struct halves *all, struct half *h)
     if (h->asked + 1 == h->checks) await_delivery(all, h, 0);
 }
 
+struct vhost_halves {
+    size_t count;
+    struct slice name; /* Its bytes follow. */
+};
+
+static struct slice vhost_of_key(struct slice key)
+{
+    struct slice user, vhost, id;
+    half_key_read(key, &user, &vhost, &id);
+    return vhost;
+}
+
+static void count_for_vhost(struct halves *all, const struct half *h, bool is_added)
+{
+    struct slice name = vhost_of_key(h->names.key);
+    struct vhost_halves *v = map_str_get(&all->vhosts, name);
+    CHECK(v || is_added);
+    if (!v) {
+        v = mem_zalloc(sizeof *v + name.size);
+        v->name = slice_copy_to(&(uint8_t *){(uint8_t *)(v + 1)}, name);
+        map_str_set(&all->vhosts, v->name, v);
+    }
+    v->count = is_added ? v->count + 1 : v->count - 1;
+    if (!v->count) mem_free(map_str_remove(&all->vhosts, name));
+}
+
 void half_insert(struct halves *all, struct half *h)
 {
     CHECK(!map_str_get(&all->open, h->names.key));
     CHECK(h->message);
     map_str_set(&all->open, h->names.key, h);
+    count_for_vhost(all, h, true);
     await_delivery(all, h, h->undelivered_check);
     all->heap = heap_push(&half_order, all->heap, &all->count, &all->capacity, &h);
 }
@@ -77,6 +104,7 @@ static void take_out(struct halves *all, struct half *h)
     heap_remove(&half_order, all->heap, &all->count, h->place);
     await_delivery(all, h, 0);
     map_str_remove(&all->open, h->names.key);
+    count_for_vhost(all, h, false);
     mem_free(h);
 }
 
@@ -98,6 +126,7 @@ void halves_clear(struct queue_machine *m)
     }
     map_u64_close(&m->held->halves.by_check);
     map_str_close(&m->held->halves.open);
+    map_str_close(&m->held->halves.vhosts);
     outcomes_close(m);
     mem_free(m->held->halves.heap);
 }
@@ -191,6 +220,7 @@ void halves_forget(struct queue_machine *m, struct slice vhost, uint64_t below)
         pending_remove(m, h->message, REMOVED_EXCHANGE_DELETED);
         await_delivery(all, h, 0);
         map_str_remove(&all->open, h->names.key);
+        count_for_vhost(all, h, false);
         mem_free(h);
     }
     all->count = kept;
@@ -235,11 +265,13 @@ static struct slice present(struct slice name) /* an empty one, too, has an addr
     return name.data ? name : slice_str("");
 }
 
-static bool is_at_limit(const struct queue_machine *m)
+static bool is_at_limit(const struct queue_machine *m, struct slice vhost)
 {
+    const struct vhost_halves *v = map_str_get(&m->held->halves.vhosts, vhost);
     size_t count = m->held->halves.count;
-    return forwarding_limits_halves(m) || count >= bound_or(m->bounds.half_open, HALF_OPEN_MAX) ||
-           (count >= HALVES_ASSURED && queue_machine_limits_halves(m));
+    if (machine_has(m, SINCE_VHOST_HALVES)) count = v ? v->count : 0;
+    return forwarding_limits_halves(m, vhost) || count >= bound_or(m->bounds.half_open, HALF_OPEN_MAX) ||
+           (count >= HALVES_ASSURED && queue_machine_limits_vhost(m, STATE_HALVES, vhost));
 }
 
 static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_id, const struct enqueue_half *wish,
@@ -249,7 +281,8 @@ static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_
     uint64_t likeness = likeness_of(parsed);
     const struct half *known = map_str_get(&all->open, key);
     if (known) return known->likeness == likeness;
-    if (outcomes_find(m, key).outcome != HALF_UNKNOWN || (wish->verb == HALF_KEEP && is_at_limit(m))) return false;
+    if (outcomes_find(m, key).outcome != HALF_UNKNOWN || (wish->verb == HALF_KEEP && is_at_limit(m, vhost_of_key(key))))
+        return false;
     struct half *h = half_make(&(struct half_names){key, present(parsed->exchange), present(parsed->routing_key),
                                                     wish->check_queue, wish->dead_letter_exchange});
     h->serial = ++all->serial;
@@ -401,7 +434,7 @@ bool half_would_take(struct queue_machine *m, const struct command_enqueue *c, c
     }
     if (e->state.outcome != HALF_UNKNOWN) return e->state.outcome == HALF_OPEN && e->likeness == likeness_of(parsed);
     *e = (struct expected_half){{HALF_OPEN, store.owner}, likeness_of(parsed)};
-    return verb != HALF_KEEP || !is_at_limit(m);
+    return verb != HALF_KEEP || !is_at_limit(m, c->marks.vhost);
 }
 
 void half_take_committed(struct queue_machine *m, const struct command_enqueue *c, const struct stored *content,
@@ -412,9 +445,18 @@ void half_take_committed(struct queue_machine *m, const struct command_enqueue *
     half_take(m, &unlimited, content, parsed, effects);
 }
 
-uint64_t queue_machine_open_halves(const struct queue_machine *m)
+uint64_t halves_bytes(const struct queue_machine *m)
 {
-    return m->held->halves.count;
+    return m->held->halves.count * HALF_BYTES;
+}
+
+void halves_list_owners(const struct queue_machine *m, usage_cb *each, void *arg)
+{
+    const struct vhost_halves *v;
+    size_t count = 0;
+    for (size_t at = 0; (v = map_str_next(&m->held->halves.vhosts, &at, &(struct slice){0})); count += v->count)
+        if (each) each(arg, v->name, 0, v->count * HALF_BYTES);
+    CHECK(count == m->held->halves.count);
 }
 
 /* --- time --- */

@@ -16,7 +16,8 @@
 #include "node/queue/machine/queue_machine.h"
 
 enum {
-    HALF_OPEN_MAX = 1 << 18,    /* of a group; one more is refused */
+    HALF_OPEN_MAX = 1 << 18,    /* of a vhost in a group; one more is refused */
+    HALF_BYTES = 1200,          /* the memory of one, with its copies in manifests */
     HALF_SETTLED_MAX = 1 << 16, /* outcomes that a group remembers, the newest */
     HALF_DUE_MAX = 1024         /* transactions that one run of the timers looks at */
 };
@@ -28,6 +29,7 @@ struct half;
 
 struct halves {
     struct map_str open;
+    struct map_str vhosts;   /* how many of them each has */
     struct map_u64 by_check; /* those that have an `undelivered_check` */
     struct half **heap; /* the same, the next one that is due on top */
     size_t count, capacity;

@@ -125,6 +125,7 @@ uint64_t halves_digest(const struct halves *all, struct fiber *f)
 bool halves_check(const struct queue_machine *m, struct err *err)
 {
     const struct halves *all = &m->held->halves;
+    halves_list_owners(m, NULL, NULL);
     if (all->checks_pending != forwarding_count(m, 0, 1U << PENDING_STATUS_CHECK))
         return err_set(err, ERR_INVALID, "the count of pending status checks is wrong"), false;
     if (all->open.count != all->count)

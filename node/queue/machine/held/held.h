@@ -6,6 +6,7 @@
 #define WARREN_NODE_QUEUE_HELD_HELD_H
 
 #include "node/queue/machine/core/core.h"
+#include "node/queue/machine/usage.h"
 
 /* Stores a half message, or applies the outcome of its transaction. Returns false if the publish has to be nacked. */
 bool half_take(struct queue_machine *m, const struct command_enqueue *c, const struct stored *content,
@@ -17,6 +18,10 @@ bool half_would_take(struct queue_machine *m, const struct command_enqueue *c, c
 /* Like half_take(), for a message that half_would_take() has accepted. It ignores the limits on open half messages. */
 void half_take_committed(struct queue_machine *m, const struct command_enqueue *c, const struct stored *content,
                          const struct content *parsed, struct effects *effects);
+/* These estimate the memory of the open half messages, in all and for each vhost. Without `each`, the second only
+ * asserts that the counts of the vhosts are right. */
+uint64_t halves_bytes(const struct queue_machine *m);
+void halves_list_owners(const struct queue_machine *m, usage_cb *each, void *arg);
 /* Counts a status check that becomes pending, or ceases to be. Ignores other kinds. */
 void held_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending);
 /* Pages out up to `count_max` outcomes of half messages that should not be resident. */

@@ -4,11 +4,12 @@
 #ifndef WARREN_NODE_QUEUE_KAFKA_KAFKA_H
 #define WARREN_NODE_QUEUE_KAFKA_KAFKA_H
 
-#include <stdint.h>
-
-struct queue_machine;
+#include "node/queue/machine/usage.h"
 
 /* Postpones the expiry of idle groups, because their clients could not use them during the downtime. */
 void kafka_groups_skip_downtime(struct queue_machine *m, uint64_t downtime_ms);
+/* These estimate the memory of the committed offsets, in all and for each vhost. */
+uint64_t kafka_offsets_bytes(const struct queue_machine *m);
+void kafka_offsets_list_owners(const struct queue_machine *m, usage_cb *each, void *arg);
 
 #endif

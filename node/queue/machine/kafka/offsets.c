@@ -1,5 +1,7 @@
 /* A group's committed offsets. */
+#include "node/queue/machine/kafka/kafka.h"
 #include "node/queue/machine/kafka/private.h"
+#include "node/queue/machine/strict_limit.h"
 
 enum { KEY_MAX = 1 + KAFKA_GROUP_NAME_MAX + sizeof(uint32_t) };
 
@@ -58,6 +60,18 @@ struct sorted_cursor kafka_offset_destroy(struct queue_machine *m, struct kafka_
     return next;
 }
 
+uint64_t kafka_offsets_bytes(const struct queue_machine *m)
+{
+    uint64_t bytes = 0;
+    KAFKA_FOR(kafka_vhost, v, &m->kafka->vhosts) bytes += v->bytes[KAFKA_OF_OFFSETS];
+    return bytes;
+}
+
+void kafka_offsets_list_owners(const struct queue_machine *m, usage_cb *each, void *arg)
+{
+    KAFKA_FOR(kafka_vhost, v, &m->kafka->vhosts) each(arg, v->name, 0, v->bytes[KAFKA_OF_OFFSETS]);
+}
+
 /* --- Committing and fetching --- */
 
 /* A member commits what it has processed before it joins again, so that must work while the group is preparing. */
@@ -91,14 +105,10 @@ static uint64_t inherited_history(const struct kafka_group *g, const struct kafk
 }
 
 /* A leak shows as new groups. A group that has offsets belongs to a working application, and must be able to continue. */
-static bool lacks_memory(const struct kafka_call *call, struct buf *text)
+static bool lacks_memory(const struct kafka_call *call)
 {
-    const struct command_kafka_group *c = call->command;
-    if (!c->vhost_bytes_max || (call->group && call->group->bytes[KAFKA_OF_OFFSETS])) return false;
-    const struct kafka_vhost *v = kafka_vhost_find(call->machine, c->vhost, c->vhost_id);
-    if (!v || v->bytes[KAFKA_OF_OFFSETS] < c->vhost_bytes_max) return false;
-    buf_put_varint(text, v->bytes[KAFKA_OF_OFFSETS]);
-    return true;
+    if (call->group && call->group->bytes[KAFKA_OF_OFFSETS]) return false;
+    return queue_machine_limits_vhost(call->machine, STATE_OFFSETS, call->command->vhost);
 }
 
 int kafka_op_commit(struct kafka_call *call, struct buf *text)
@@ -107,7 +117,10 @@ int kafka_op_commit(struct kafka_call *call, struct buf *text)
     struct kafka_group_offset value;
     enum consumer_group_error error = check_committer(call);
     if (error || !c->data.size) return (int)error;
-    if (lacks_memory(call, text)) return CONSUMER_GROUP_OFFSETS_FULL;
+    if (lacks_memory(call)) {
+        buf_put_u8(text, true);
+        return CONSUMER_GROUP_OFFSETS_FULL;
+    }
     if (!call->group) call->group = kafka_group_create(call->machine, c->vhost, c->vhost_id, c->name);
     struct kafka_group *g = call->group;
     if (!g || !kafka_group_fits(g, KAFKA_OF_OFFSETS, growth_of(g, c->data))) return CONSUMER_GROUP_OFFSETS_FULL;

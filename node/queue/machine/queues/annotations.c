@@ -77,9 +77,9 @@ static uint64_t memory_of(uint64_t bytes, uint64_t messages)
     return (COPIES * bytes) + (MESSAGE_BYTES * messages);
 }
 
-uint64_t queue_machine_annotation_bytes(const struct queue_machine *m)
+uint64_t annotations_bytes_of(const struct queue *q)
 {
-    return m->queueing->annotation_bytes;
+    return q->annotated ? memory_of(q->annotated->bytes, q->annotated->by_place.count) : 0;
 }
 
 /* Takes over the reference. */
@@ -93,11 +93,11 @@ static void keep(struct queue *q, uint64_t place, struct blob *annotations, uint
     *group_bytes += memory_of(annotations->size, 1);
 }
 
-/* A rejected message leaves its queue at once, and LIMIT_PENDING makes the source of too many of them wait. */
-static uint64_t queue_bytes_max(const struct queue_machine *m, uint8_t outcome)
+/* A rejected message leaves its queue at once, and a limit of STATE_PENDING makes the source of too many of them wait. */
+static uint64_t queue_bytes_max(const struct queue_machine *m, const struct queue *q, uint8_t outcome)
 {
-    if (queue_machine_has_limit(m, LIMIT_ALL_ANNOTATIONS)) return 0;
-    bool is_limited = queue_machine_has_limit(m, LIMIT_ANNOTATIONS) && outcome != SETTLE_REJECT;
+    if (queue_machine_limits_queue(m, STATE_ALL_ANNOTATIONS, q->id)) return 0;
+    bool is_limited = queue_machine_limits_queue(m, STATE_ANNOTATIONS, q->id) && outcome != SETTLE_REJECT;
     return is_limited ? ANNOTATIONS_ASSURED_BYTES : ANNOTATIONS_QUEUE_BYTES_MAX;
 }
 
@@ -109,7 +109,7 @@ void annotations_add(struct queue_machine *m, struct queue *q, uint64_t place, c
     merge(&merged, earlier, c->annotations);
     struct slice result = annotations_are_valid(buf_slice(&merged)) ? buf_slice(&merged) : c->annotations;
     uint64_t others = q->annotated ? q->annotated->bytes - earlier.size : 0;
-    if (result.size <= earlier.size || others + result.size <= queue_bytes_max(m, c->outcome))
+    if (result.size <= earlier.size || others + result.size <= queue_bytes_max(m, q, c->outcome))
         keep(q, place, blob_copy(result.data, result.size), &m->queueing->annotation_bytes);
     buf_close(&merged);
 }
@@ -143,7 +143,7 @@ void annotations_close(struct queue *q)
 {
     struct blob *each;
     if (!q->annotated) return;
-    uint64_t memory = memory_of(q->annotated->bytes, q->annotated->by_place.count);
+    uint64_t memory = annotations_bytes_of(q);
     CHECK(*q->annotated->group_bytes >= memory);
     *q->annotated->group_bytes -= memory;
     for (size_t at = 0; (each = map_u64_next(&q->annotated->by_place, &at, NULL));) blob_unref(each);

@@ -3,6 +3,7 @@
 #include "base/u64.h"
 #include "node/queue/machine/lookahead_limit.h"
 #include "node/queue/machine/queues/pacing.h"
+#include "node/queue/machine/strict_limit.h"
 
 /* All replicas must use the same values. */
 enum {
@@ -95,7 +96,7 @@ struct slot *lookahead_slot(struct queue_machine *m, struct level *l, uint64_t n
 uint64_t queue_machine_paged_in_bytes(const struct queue_machine *m)
 {
     uint64_t unacked = m->queueing->unacked;
-    bool has_released = (m->queueing->limit_flags & LIMIT_LOOKAHEAD) && unacked < m->checkpoint_unacked;
+    bool has_released = queue_machine_limits_any(m, STATE_LOOKAHEAD) && unacked < m->checkpoint_unacked;
     return m->paged_in_bytes + (has_released ? (m->checkpoint_unacked - unacked) * PAGE_SLOTS * KEYED_SLOT_BYTES : 0);
 }
 
@@ -123,7 +124,7 @@ bool lookahead_must_wait(struct queue_machine *m, struct queue *q, const struct 
 {
     CHECK(l->ready > l->passed);
     /* The timer notices skipped messages that have expired or been removed meanwhile. */
-    bool is_limited = (m->queueing->limit_flags & LIMIT_LOOKAHEAD) && l->passed >= pacing_scale(m, LOOKAHEAD_ASSURED);
+    bool is_limited = queue_machine_limits_queue(m, STATE_LOOKAHEAD, q->id) && l->passed >= pacing_scale(m, LOOKAHEAD_ASSURED);
     if (!is_limited && !has_used_its_step(m, q, attempt)) return false;
     pacing_postpone_delivery(m, q, is_limited ? PACING_RETRY_MS : 1);
     return true;
@@ -145,7 +146,7 @@ bool lookahead_holds_back(struct queue_machine *m, struct queue *q, const struct
     if (q->ready < pacing_scale(m, LOOKAHEAD_ASSURED) || !would_hold_page(q, next)) return false;
     lookahead_track(m, q);
     if (q->unacked + q->delayed_count < pacing_scale(m, LOOKAHEAD_UNACKED_ASSURED)) return false;
-    bool is_limited = m->queueing->limit_flags & LIMIT_LOOKAHEAD;
+    bool is_limited = queue_machine_limits_queue(m, STATE_LOOKAHEAD, q->id);
     /* Deliveries that only replace what this entry has settled add no memory. */
     if (!is_limited && m->queueing->unacked < m->entry_unacked) return false;
     struct lookahead_attempt attempt = {.skipped = UINT32_MAX, .is_awaited = !next->consumer};
@@ -174,14 +175,26 @@ static uint64_t held_page_bytes(const struct level *l)
     return (slots * HELD_SLOT_BYTES) - (u64_min(slots, l->slots_packed) * (HELD_SLOT_BYTES - PACKED_SLOT_BYTES));
 }
 
-uint64_t queue_machine_lookahead_bytes(const struct queue_machine *m)
+void lookahead_list_owners(const struct queue_machine *m, usage_cb *each, void *arg)
 {
-    uint64_t bytes = 0;
     const struct queue *q;
     for (size_t at = 0; (q = map_u64_next(&m->lookaheads, &at, &(uint64_t){0}));) {
-        if (q->groups) bytes += groups_bytes(q);
+        uint64_t bytes = q->groups ? groups_bytes(q) : 0;
         for (unsigned i = 0; i < q->level_count; i++)
             if (q->levels[i]) bytes += held_page_bytes(q->levels[i]);
+        each(arg, (struct slice){0}, q->id, bytes);
     }
+}
+
+static void add_bytes(void *sum, struct slice vhost, uint64_t queue, uint64_t bytes)
+{
+    (void)vhost, (void)queue;
+    *(uint64_t *)sum += bytes;
+}
+
+uint64_t lookahead_bytes(const struct queue_machine *m)
+{
+    uint64_t bytes = 0;
+    lookahead_list_owners(m, add_bytes, &bytes);
     return bytes;
 }

@@ -10,6 +10,7 @@
 #define WARREN_NODE_QUEUE_MACHINE_QUEUES_LOOKAHEAD_H
 
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/usage.h"
 
 /* Walks the ready messages of one priority. Set `level` and `number`, and leave the rest zero. */
 struct key_cursor {
@@ -42,8 +43,11 @@ bool lookahead_must_wait(struct queue_machine *m, struct queue *q, const struct 
 /* Returns true, undoes the choice and postpones the queue's deliveries, if they may not keep another page in memory now.
  * A choice without a consumer is a get's. */
 bool lookahead_holds_back(struct queue_machine *m, struct queue *q, const struct group_choice *next);
-/* Lets queue_machine_lookahead_bytes() visit the queue if it has a long backlog. */
+/* Lets lookahead_bytes() visit the queue if it has a long backlog. */
 void lookahead_track(struct queue_machine *m, struct queue *q);
+/* These estimate the memory of the queues that a limit of STATE_LOOKAHEAD would stop, in all and for each. */
+uint64_t lookahead_bytes(const struct queue_machine *m);
+void lookahead_list_owners(const struct queue_machine *m, usage_cb *each, void *arg);
 
 /* Fair keys and selectors look past only a limited number of messages whose groups are busy. Returns true if removing a
  * ready message can therefore uncover another one, so that a delivery attempt must follow. */

@@ -49,7 +49,7 @@ static uint32_t pending_bound(const struct queue_machine *m, uint64_t source, ui
     bool is_crowded = forwarding_from_queues(m) >= (uint64_t)CROWDED_STEPS * bound;
     uint64_t share = (bound + CROWDED_SHARE - 1) / CROWDED_SHARE;
     if (is_crowded) bound = (uint32_t)u64_min(bound, share + forwarding_progress_of(m, source));
-    return (uint32_t)u64_min(bound, forwarding_source_limit(m));
+    return (uint32_t)u64_min(bound, forwarding_source_limit(m, source));
 }
 
 uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q)
@@ -71,7 +71,7 @@ bool pacing_is_backed_up(const struct queue_machine *m, const struct queue *q)
 
 bool pacing_lacks_memory(const struct queue_machine *m, const struct queue *q)
 {
-    return q->settings.has_dead_letter_exchange && q->parts.pending >= forwarding_source_limit(m);
+    return q->settings.has_dead_letter_exchange && q->parts.pending >= forwarding_source_limit(m, q->id);
 }
 
 void pacing_retry(struct queue_machine *m, struct queue *q)

@@ -34,7 +34,7 @@ bool pacing_admit_trim(struct queue_machine *m, struct queue *q);
 bool pacing_admit_expiry(struct queue_machine *m, struct queue *q);
 /* Returns whether so many dead letters are pending that refused publishes must wait in a remnant. */
 bool pacing_is_backed_up(const struct queue_machine *m, const struct queue *q);
-/* Returns whether a replica has no memory for more dead letters of the queue (LIMIT_PENDING in strict_limit.h). */
+/* Returns whether a replica has no memory for more dead letters of the queue (STATE_PENDING in strict_limit.h). */
 bool pacing_lacks_memory(const struct queue_machine *m, const struct queue *q);
 /* If so, this undoes the choice, postpones the delivery and returns true, because the consumer might reject the message. */
 bool pacing_waits_for_targets(struct queue_machine *m, struct queue *q, const struct group_choice *next);

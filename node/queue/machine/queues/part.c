@@ -26,6 +26,8 @@ static void close_state(struct queue_machine *m)
     LIST_FOR(&m->ports.order, at) {
         struct machine_port *port = LIST_ITEM(at, struct machine_port, base.link);
         CHECK(!port->parts.mqtt);
+        port->requested_limit = 0; /* The other parts may be closed already, so they must not hear of it. */
+        buf_clear(&port->limited_owners);
         if (port->transaction && port->transaction->id) transaction_mark_deliveries(port, false);
         transaction_destroy(m, transaction_detach(m, port));
         LIST_FOR_SAFE(&port->consumers, link) consumer_free(LIST_ITEM(link, struct consumer, port_link));
@@ -41,6 +43,7 @@ static void close_state(struct queue_machine *m)
     m->order_capacity = 0;
     map_u64_close(&m->queueing->remnants);
     map_u64_close(&m->queueing->prepared);
+    map_u64_close(&m->queueing->limited_owners);
     mem_free(m->queueing->timers);
     mem_free(m->queueing->due);
     mem_free(m->queueing->changed);
@@ -166,6 +169,8 @@ const struct machine_part queues_part = {
     .blocks[BLOCK_QUEUE_ACCOUNTS] = {.restore = restore_accounts, .digest = digest_accounts},
     .blocks[BLOCK_FORK] = {SECTION_FORK, has_fork, NULL, fork_restore, fork_encode},
     .blocks[BLOCK_WINDOWS] = {SECTION_WINDOWS, windows_exist, NULL, windows_restore, windows_encode},
+    .blocks[BLOCK_STATE_LIMITS] = {SECTION_STATE_LIMITS, state_limits_exist, NULL, state_limits_restore,
+                                   state_limits_encode},
     .blocks[BLOCK_NOTICES] = {SECTION_NOTICES, notices_exist, NULL, notices_restore, notices_encode},
     .blocks[BLOCK_PACING] = {SECTION_PACING, pacing_exists, NULL, pacing_restore, pacing_encode},
     .blocks[BLOCK_CLIENTS] = {SECTION_CLIENTS, port_clients_exist, NULL, port_clients_restore, port_clients_encode},

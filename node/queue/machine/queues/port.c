@@ -43,7 +43,7 @@ static void port_destroy(void *machine, struct port_base *base, struct effects *
     struct queue_machine *m = machine;
     struct machine_port *p = (struct machine_port *)base;
     port_leave(m, base, effects);
-    if (p->requested_limit) unacked_limit_request(m, p, 0);
+    if (p->requested_limit || p->limited_owners.size) unacked_limit_request(m, p, 0, (struct slice){0});
     abandoned_release_prefetched(m, p, effects);
     settle_range(m, p, 1, UINT64_MAX - 1, SETTLE_FAIL, effects);
     queues_deliver_changed(m, effects);
@@ -53,6 +53,7 @@ static void port_destroy(void *machine, struct port_base *base, struct effects *
     mem_free(p->window_sizes);
     mem_free(p->cancelled);
     buf_close(&p->client);
+    buf_close(&p->limited_owners);
     mem_free(p);
 }
 

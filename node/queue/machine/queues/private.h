@@ -151,7 +151,8 @@ struct machine_port {
     uint64_t window_from; /* dseq up to which sizes were taken off */
     uint64_t window_bytes;
     struct command_window window; /* Its size is 0 until the port has set one. */
-    uint32_t requested_limit;     /* See command_unacked_limit_encode(); 0: none. */
+    uint32_t requested_limit;     /* See command_state_limit_encode(); 0: none. */
+    struct buf limited_owners;    /* of that request */
     uint32_t window_needed;       /* the size that the port has been asked for, or 0 */
     struct cancelled *cancelled; /* oldest first */
     uint32_t cancelled_count;
@@ -204,9 +205,11 @@ struct queues_state {
     uint64_t unacked;       /* of all ports */
     uint64_t retries;       /* the sum of all queues' `delayed_count` */
     uint64_t sparse_page_bytes; /* the sum of packing_sparse_bytes() at the last checkpoint */
-    uint64_t annotation_bytes; /* see queue_machine_annotation_bytes() */
+    uint64_t annotation_bytes; /* with their copies in manifests */
     uint32_t unacked_limit; /* the lowest that a port requests, or 0 */
     uint32_t limit_flags;   /* of all those requests (strict_limit.h) */
+    uint32_t limited_kinds; /* a bit for each enum state_kind that they limit for any owner */
+    struct map_u64 limited_owners; /* the set of their keys */
     bool has_had_windows;   /* If not, there is no need to look for small ones. */
 };
 
@@ -245,6 +248,7 @@ void annotations_move(struct queue *from, struct queue *to, uint64_t place); /* 
 struct slice annotations_at(const struct queue *q, uint64_t place); /* Empty if the message has none. */
 struct blob *annotations_take(struct queue *q, uint64_t place);     /* The caller gets the reference; may be NULL. */
 void annotations_close(struct queue *q);
+uint64_t annotations_bytes_of(const struct queue *q);
 bool annotations_exist(const struct queue_machine *m);
 void annotations_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
 void annotations_restore(struct queue_machine *m, struct reader *r);
@@ -436,7 +440,7 @@ void queue_discard_page(struct queue_machine *m, struct queue *q, uint8_t level,
 
 /* --- unacked_limit.c --- */
 /* Sets the limit that a port requests, or withdraws it with 0. Call queues_deliver_changed() afterwards. */
-void unacked_limit_request(struct queue_machine *m, struct machine_port *port, uint32_t messages);
+void unacked_limit_request(struct queue_machine *m, struct machine_port *port, uint32_t limit, struct slice owners);
 /* Computes the group's limit from those of the ports. */
 void unacked_limit_derive(struct queue_machine *m);
 /* Returns whether the group's limit, which must exist, makes the consumer wait. */
@@ -445,6 +449,13 @@ bool unacked_limit_holds(const struct consumer *c);
 bool unacked_limit_stops_get(const struct machine_port *p);
 /* Returns whether the group has a limit, and the queue has so many delayed retries that it only redelivers. */
 bool unacked_limit_stops_new(const struct queue_machine *m, const struct queue *q);
+
+/* --- state_limit.c --- */
+/* Collects the owners that the ports have limited. `limit_flags` must be current. */
+void state_limit_derive(struct queue_machine *m);
+bool state_limits_exist(const struct queue_machine *m);
+void state_limits_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void state_limits_restore(struct queue_machine *m, struct reader *r);
 
 /* --- move.c --- */
 void move_message(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot, uint64_t target,

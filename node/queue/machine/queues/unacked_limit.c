@@ -4,13 +4,6 @@
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/strict_limit.h"
 
-void command_unacked_limit_encode(struct chunk_writer *w, uint32_t messages)
-{
-    CHECK(messages);
-    chunk_writer_begin_command(w, 0, COMMAND_WINDOW, sizeof messages);
-    buf_put_le32(&w->bytes, messages);
-}
-
 uint64_t queue_machine_unacked(const struct queue_machine *m)
 {
     return m->queueing->unacked;
@@ -43,11 +36,6 @@ bool queue_machine_has_limit(const struct queue_machine *m, uint32_t bit)
     return m->queueing->limit_flags & bit;
 }
 
-bool queue_machine_limits_halves(const struct queue_machine *m)
-{
-    return m->queueing->limit_flags & LIMIT_HALVES;
-}
-
 void unacked_limit_derive(struct queue_machine *m)
 {
     uint32_t lowest = 0;
@@ -59,11 +47,13 @@ void unacked_limit_derive(struct queue_machine *m)
         if (limit && (!lowest || limit < lowest)) lowest = limit;
     }
     m->queueing->unacked_limit = lowest;
+    state_limit_derive(m);
 }
 
-void unacked_limit_request(struct queue_machine *m, struct machine_port *port, uint32_t messages)
+void unacked_limit_request(struct queue_machine *m, struct machine_port *port, uint32_t limit, struct slice owners)
 {
-    port->requested_limit = messages;
+    port->requested_limit = limit;
+    buf_set(&port->limited_owners, owners);
     unacked_limit_derive(m);
     for (size_t i = 0; i < m->queue_count; i++)
         if (m->order[i]->consumer_count) queue_mark_changed(m, m->order[i]);

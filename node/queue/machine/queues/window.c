@@ -24,9 +24,11 @@ void window_apply(struct queue_machine *m, struct machine_port *port, const stru
                   struct effects *effects)
 {
     struct reader r = reader_of(command->payload);
-    if (reader_left(&r) == sizeof port->requested_limit) {
-        machine_upgrade(m, MACHINE_VERSION_1_1);
-        unacked_limit_request(m, port, reader_le32(&r));
+    bool has_owners = reader_left(&r) > sizeof(uint64_t);
+    if (has_owners || reader_left(&r) == sizeof port->requested_limit) {
+        machine_upgrade(m, has_owners ? MACHINE_VERSION_1_2 : MACHINE_VERSION_1_1);
+        uint32_t limit = has_owners ? (uint32_t)reader_le64(&r) : reader_le32(&r);
+        unacked_limit_request(m, port, limit, reader_bytes(&r, reader_left(&r)));
         queues_deliver_changed(m, effects);
         return;
     }

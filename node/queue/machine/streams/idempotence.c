@@ -101,14 +101,19 @@ static bool has_memory(struct queue_machine *m, const struct queue *q, uint64_t 
     unsigned forgotten = 0;
     if (!queue_machine_has_limit(m, LIMIT_IDLE_PRODUCERS)) return true;
     while (forgotten < EXPIRED_PER_BATCH && forget_oldest(m, PARTITION_PRODUCER_PROTECTED_MS)) forgotten++;
-    if (forgotten || !queue_machine_has_limit(m, LIMIT_NEW_PRODUCERS)) return true;
+    if (forgotten || !queue_machine_limits_queue(m, STATE_PRODUCERS, queue_id_of(q))) return true;
     if (stream_of(q)->producers.count < STREAM_PRODUCERS_ASSURED) return true;
     if (!tenant) return false;
     const size_t *count = map_u64_get(&m->streams->tenants, tenant);
     return !count || *count < VHOST_PRODUCERS_ASSURED;
 }
 
-uint64_t queue_machine_producer_bytes(const struct queue_machine *m)
+uint64_t queue_stream_producer_bytes(const struct queue *q)
+{
+    return stream_of(q) ? stream_of(q)->producers.count * 2 * sizeof(struct producer) : 0;
+}
+
+uint64_t streams_producer_bytes(const struct queue_machine *m)
 {
     return m->streams->producer_count * 2 * sizeof(struct producer);
 }

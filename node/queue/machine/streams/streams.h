@@ -22,6 +22,9 @@ const struct segment_list *queue_stream_segments(const struct queue *q);
 uint64_t queue_stream_messages(const struct queue *q);
 /* Returns the number of copies that an ordinary queue keeps for replay, once the ledger counts them. */
 uint64_t queue_stream_counted_copies(const struct queue_machine *m, const struct queue *q);
+/* These estimate the memory of Kafka's producers, with their copies in manifests, for all streams and for one. */
+uint64_t streams_producer_bytes(const struct queue_machine *m);
+uint64_t queue_stream_producer_bytes(const struct queue *q);
 /* Adds the sizes of the queue's stream, if it has one. */
 void queue_stream_add_stat(const struct queue *q, struct queue_stat *s);
 

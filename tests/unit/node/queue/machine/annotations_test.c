@@ -133,13 +133,13 @@ static void they_go_with_a_purge_and_with_the_queue(void **state)
     get(b, 1, 1);
     remove_queue(b, 1, 0);
     modify(b, SETTLE_RELEASE, 3, "\1k\1v", 0);
-    assert_int_equal(queue_machine_annotation_bytes(b->queues), 0);
+    assert_int_equal(queue_machine_state_bytes(b->queues, STATE_ANNOTATIONS), 0);
     restart(b);
 }
 
 static void set_limit(struct bench *b, uint32_t bits)
 {
-    command_unacked_limit_encode(begin(b, 3), bits);
+    command_state_limit_encode(begin(b, 3), bits, (struct slice){0});
     end(b, 3);
 }
 
@@ -151,35 +151,37 @@ static void a_limit_leaves_a_queue_its_assured_bytes_and_its_rejections(void **s
     snprintf(annotation, sizeof annotation, "\1k%c%*s", VALUE_BYTES, VALUE_BYTES, "");
     b->unchecked = true;
     consume_one(b, with_dead_letters());
-    set_limit(b, LIMIT_ANNOTATIONS);
+    set_limit(b, state_flag(STATE_ANNOTATIONS));
     for (uint64_t dseq = 1; dseq <= FITTING; dseq++) {
         modify(b, SETTLE_RELEASE, dseq, annotation, b->now_ms + 1000);
         publish(b, 1, "a");
     }
-    uint64_t bytes = queue_machine_annotation_bytes(b->queues);
+    uint64_t bytes = queue_machine_state_bytes(b->queues, STATE_ANNOTATIONS);
     assert_true(bytes > (uint64_t)FITTING * VALUE_BYTES);
     restart(b);
     modify(b, SETTLE_RELEASE, FITTING + 1, annotation, 0);
     is_delivered_with(b, "", 0);
     modify(b, SETTLE_REJECT, FITTING + 2, annotation, 0);
     leaves_with(b, annotation);
-    assert_int_equal(queue_machine_annotation_bytes(b->queues), bytes);
+    assert_int_equal(queue_machine_state_bytes(b->queues, STATE_ANNOTATIONS), bytes);
     ask_queue(b, 1, COMMAND_PURGE, 1);
-    assert_int_equal(queue_machine_annotation_bytes(b->queues), 0);
+    assert_int_equal(queue_machine_state_bytes(b->queues, STATE_ANNOTATIONS), 0);
 }
 
 static void the_strict_limit_only_lets_them_be_replaced(void **state)
 {
     struct bench *b = *state;
     consume_one(b, with_dead_letters());
+    limit_owner(b, 3, state_key_of_queue(STATE_ALL_ANNOTATIONS, 2));
     modify(b, SETTLE_RELEASE, 1, "\1k\1v", 0);
-    set_limit(b, LIMIT_ALL_ANNOTATIONS);
+    is_delivered_with(b, "\1k\1v", 0);
+    limit_owner(b, 3, state_key_of_queue(STATE_ALL_ANNOTATIONS, 1));
     modify(b, SETTLE_RELEASE, 2, "\1k\1w", 0);
     is_delivered_with(b, "\1k\1w", 0);
     modify(b, SETTLE_REJECT, 3, "\1l\1x", 0);
     leaves_with(b, "\1k\1w");
-    assert_int_equal(queue_machine_annotation_bytes(b->queues), 0);
-    assert_true(queue_machine_pending_annotation_bytes(b->queues) > 0);
+    assert_int_equal(queue_machine_state_bytes(b->queues, STATE_ANNOTATIONS), 0);
+    assert_true(queue_machine_state_bytes(b->queues, STATE_ALL_ANNOTATIONS) > 0);
 }
 
 static void a_delivery_time_takes_the_place_of_the_delayed_retry(void **state)

@@ -25,6 +25,7 @@
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queue_machine.h"
+#include "node/queue/machine/strict_limit.h"
 #include "replication/store/store.h"
 #include "tests/sim/disk.h"
 
@@ -298,6 +299,16 @@ static inline void receipt(struct bench *b, unsigned port, uint64_t received)
 {
     command_empty_encode(begin(b, port), COMMAND_RECEIPT);
     end_received(b, port, received);
+}
+
+/* Makes the port ask for a limit of one owner's state, in place of its earlier request. */
+static inline void limit_owner(struct bench *b, unsigned port, uint64_t key)
+{
+    struct buf owners = {0};
+    buf_put_varint(&owners, key);
+    command_state_limit_encode(begin(b, port), 0, buf_slice(&owners));
+    end(b, port);
+    buf_close(&owners);
 }
 
 static inline void close_port(struct bench *b, unsigned port)

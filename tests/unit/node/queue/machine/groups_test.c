@@ -2,6 +2,7 @@
 #include <time.h>
 
 #include "node/queue/machine/lookahead_limit.h"
+#include "node/queue/machine/strict_limit.h"
 #include "node/queue/machine/queues/groups.h"
 #include "node/queue/machine/window.h"
 #include "tests/unit/node/queue/machine/bench.h"
@@ -219,7 +220,7 @@ static void fill_busy(struct bench *b, const char *others, struct queue_settings
 
 static void request_limit(struct bench *b, uint32_t limit)
 {
-    command_unacked_limit_encode(begin(b, LIMITING_PORT), limit);
+    command_state_limit_encode(begin(b, LIMITING_PORT), limit, (struct slice){0});
     end(b, LIMITING_PORT);
 }
 
@@ -243,14 +244,14 @@ static void a_restored_machine_finds_its_skipped_messages_in_steps(void **state)
     struct bench *b = *state;
     fill_busy(b, "", grouped());
     attach(b, 2, 1, 1, 0);
-    uint64_t bytes = queue_machine_lookahead_bytes(b->queues);
+    uint64_t bytes = queue_machine_state_bytes(b->queues, STATE_LOOKAHEAD);
     restart(b);
     uint64_t before = digest(b);
     unsigned steps = 1;
     while (b->machine.ops->prepare(b->machine.self)) steps++;
     assert_int_equal(steps, (BACKLOG + GROUPS_INDEX_STEP - 1) / GROUPS_INDEX_STEP);
     assert_int_equal(digest(b), before);
-    assert_in_range(queue_machine_lookahead_bytes(b->queues), bytes / 2, bytes);
+    assert_in_range(queue_machine_state_bytes(b->queues, STATE_LOOKAHEAD), bytes / 2, bytes);
     publish_grouped(b, "b1");
     hears(b, "2:deliver c1 #1 b1");
     ack(b, 1, 1);
@@ -265,12 +266,12 @@ static void a_checkpoint_pages_out_what_deliveries_from_the_middle_have_read(voi
     attach(b, 2, 1, 1, 0);
     counts(b, 1, BACKLOG - 1, 101);
     assert_true(queue_machine_paged_in_bytes(b->queues) > 40 * BACKLOG);
-    assert_true(queue_machine_lookahead_bytes(b->queues) > 40 * BACKLOG);
+    assert_true(queue_machine_state_bytes(b->queues, STATE_LOOKAHEAD) > 40 * BACKLOG);
     settle(b, 2, SETTLE_ACK, 1, 100);
     request_limit(b, 1000); /* Pages with holes need a newer feature level. */
     checkpoint(b);
     assert_int_equal(queue_machine_paged_in_bytes(b->queues), 0);
-    assert_in_range(queue_machine_lookahead_bytes(b->queues), 0, 4 * BACKLOG);
+    assert_in_range(queue_machine_state_bytes(b->queues, STATE_LOOKAHEAD), 0, 4 * BACKLOG);
     assert_in_range(stat_of(b, 1).held_bytes, 0, bytes_max);
     restart(b);
     publish_grouped(b, "b2");
@@ -286,7 +287,7 @@ static void a_limit_spares_other_queues_and_the_search_continues_in_steps(void *
     attach(b, 3, 2, 1, 1);
     put_many(b, 2, "busy", 10);
     put_many(b, 2, "other", 1);
-    request_limit(b, LIMIT_LOOKAHEAD);
+    request_limit(b, state_flag(STATE_LOOKAHEAD));
     attach(b, 2, 1, 1, 0);
     command_attach_encode(begin(b, LIMITING_PORT), &(struct command_attach){.queue = 2, .consumer = 1});
     end(b, LIMITING_PORT);
@@ -321,7 +322,7 @@ static void a_limit_stops_the_search_and_keeps_the_order_of_priorities(void **st
     b->unchecked = false;
     publish_grouped(b, "b2");
     publish_message(b, 0, 1, (struct message){.body = "b1", .group = "b", .priority = 1});
-    request_limit(b, LIMIT_LOOKAHEAD);
+    request_limit(b, state_flag(STATE_LOOKAHEAD));
     attach(b, 2, 1, 1, 0);
     hears(b, "2:ok 0 0");
     restart(b);
@@ -334,7 +335,7 @@ static void a_limit_stops_the_search_and_keeps_the_order_of_priorities(void **st
 /* `consumer` wants the 100 messages of "b", each of which keeps another page in memory. */
 static void expect_steps_and_limit(struct bench *b, const struct command_attach *consumer, uint64_t unacked_max)
 {
-    request_limit(b, LIMIT_LOOKAHEAD);
+    request_limit(b, state_flag(STATE_LOOKAHEAD));
     attach_as(b, 2, consumer);
     pass(b, 5000);
     uint64_t unacked = stat_of(b, 1).unacked;
@@ -376,9 +377,9 @@ static void a_purge_frees_the_places_of_a_group_that_stays_busy(void **state)
     struct bench *b = *state;
     fill_busy(b, "", grouped());
     attach(b, 2, 1, 1, 0);
-    assert_true(queue_machine_lookahead_bytes(b->queues) > BACKLOG / 4);
+    assert_true(queue_machine_state_bytes(b->queues, STATE_LOOKAHEAD) > BACKLOG / 4);
     ask_queue(b, 2, COMMAND_PURGE, 1);
-    assert_in_range(queue_machine_lookahead_bytes(b->queues), 0, 1024);
+    assert_in_range(queue_machine_state_bytes(b->queues, STATE_LOOKAHEAD), 0, 1024);
 }
 
 int main(void)

@@ -12,6 +12,7 @@ struct wish {
     const char *check_queue, *dead_letter_exchange;
     uint32_t checks;
     bool tell;
+    const char *vhost;
 };
 
 static struct slice name(const char *text)
@@ -27,7 +28,7 @@ static void say(struct bench *b, struct wish w)
                               .properties = slice_of("\0\0", 2),
                               .body = slice_str(w.body ? w.body : "")};
     enqueue_store_put(&stores, &(struct enqueue_store){ENQUEUE_STORE_HALF, w.realm, slice_str("")});
-    struct enqueue_marks marks = {.vhost = slice_str("/"),
+    struct enqueue_marks marks = {.vhost = slice_str(w.vhost ? w.vhost : "/"),
                                   .store_count = 1,
                                   .stores = buf_slice(&stores),
                                   .half = {.verb = w.verb,
@@ -164,6 +165,32 @@ static void the_last_check_is_repeated_after_a_wait(void **state)
     assert_int_equal(b->effects.items[0].pending.details, half_question(2, 100));
     pass(b, 100);
     assert_int_equal(queue_machine_halves(b->queues), 0);
+}
+
+static void keep_many(struct bench *b, const char *vhost, unsigned count)
+{
+    char id[16];
+    for (unsigned i = 0; i < count; i++) {
+        snprintf(id, sizeof id, "%u", i);
+        say(b, (struct wish){.verb = HALF_KEEP, .id = id, .vhost = vhost});
+    }
+}
+
+static void the_leak_of_one_vhost_refuses_no_other(void **state)
+{
+    enum { BOUND = HALVES_ASSURED + 10 };
+    struct bench *b = *state;
+    b->unchecked = true;
+    limit_owner(b, 1, state_key_of_vhost(STATE_HALVES, slice_str("leaky")));
+    restart(b);
+    queue_machine_set_bounds(b->queues, &(struct queue_bounds){.half_open = BOUND});
+    keep_many(b, "leaky", BOUND);
+    assert_int_equal(queue_machine_halves(b->queues), HALVES_ASSURED);
+    keep_many(b, "other", BOUND + 1);
+    assert_int_equal(queue_machine_halves(b->queues), HALVES_ASSURED + BOUND);
+    close_port(b, 1);
+    keep_many(b, "leaky", BOUND);
+    assert_int_equal(queue_machine_halves(b->queues), 2 * BOUND);
 }
 
 static void checks_that_cannot_be_delivered_are_bounded(void **state)
@@ -386,6 +413,7 @@ int main(void)
         BENCH_TEST(the_last_check_is_repeated_after_a_suspension),
         BENCH_TEST(the_last_check_is_repeated_after_a_wait),
         BENCH_TEST(checks_that_cannot_be_delivered_are_bounded),
+        BENCH_TEST(the_leak_of_one_vhost_refuses_no_other),
         BENCH_TEST(its_sender_may_hear_what_became_of_it),
         BENCH_TEST(all_of_it_outlives_a_restart),
         BENCH_TEST(a_committed_one_that_was_refused_is_tried_again),

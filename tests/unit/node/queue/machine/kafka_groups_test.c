@@ -9,7 +9,7 @@ enum { VHOST_ID = 5, STREAM = 7, SESSION_MS = 1000, REBALANCE_MS = 3000 };
 static void ask(struct bench *b, unsigned port, struct command_kafka_group c, struct buf *data)
 {
     char id = (char)('0' + port);
-    c.vhost = slice_str("/");
+    if (!c.vhost.size) c.vhost = slice_str("/");
     if (!c.vhost_id) c.vhost_id = VHOST_ID;
     if (!c.name.data) c.name = slice_str("g");
     if (!c.member.data) c.member = slice_of(&id, 1);
@@ -311,20 +311,20 @@ static void a_vhost_uses_up_only_its_own_groups(void **state)
 static void a_lack_of_memory_refuses_only_the_new_groups_of_a_large_vhost(void **state)
 {
     struct bench *b = *state;
-    struct command_kafka_group c = {KAFKA_GROUP_OP_COMMIT, .generation = -1, .vhost_bytes_max = KAFKA_OFFSET_OVERHEAD};
+    struct command_kafka_group c = {KAFKA_GROUP_OP_COMMIT, .generation = -1};
     ask_offset(b, 1, c, 1);
     hears(b, "1:ok 0 0");
+    limit_owner(b, 2, state_key_of_vhost(STATE_OFFSETS, slice_str("/")));
     restart(b);
     c.name = slice_str("leaked");
     ask_offset(b, 1, c, 1);
     assert_int_equal(b->effects.items[0].result.kafka_group.error, CONSUMER_GROUP_OFFSETS_FULL);
-    struct reader held = reader_of(text_of(b, 0));
-    assert_int_equal(reader_varint(&held), KAFKA_OFFSET_OVERHEAD + strlen("t") + strlen("note"));
+    assert_int_equal(queue_machine_state_bytes(b->queues, STATE_OFFSETS), KAFKA_OFFSET_OVERHEAD + strlen("t") + strlen("note"));
     assert_int_equal(b->queues->kafka->group_count, 1);
-    c.vhost_id = VHOST_ID + 1;
+    c.vhost = slice_str("other");
     ask_offset(b, 1, c, 1);
     hears(b, "1:ok 0 0");
-    ask_offset(b, 1, (struct command_kafka_group){KAFKA_GROUP_OP_COMMIT, .generation = -1, .vhost_bytes_max = 1}, 2);
+    ask_offset(b, 1, (struct command_kafka_group){KAFKA_GROUP_OP_COMMIT, .generation = -1}, 2);
     assert_int_equal(committed(b), 2);
 }
 

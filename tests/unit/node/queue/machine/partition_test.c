@@ -399,17 +399,17 @@ static void a_replica_without_memory_limits_new_producers(void **state)
     enum { ASSURED = VHOST_PRODUCERS_ASSURED };
     struct bench *b = *state;
     const struct batch next = {ASSURED, .records = 1, .tenant = 1};
-    command_unacked_limit_encode(begin(b, 3), LIMIT_IDLE_PRODUCERS | LIMIT_NEW_PRODUCERS);
+    command_state_limit_encode(begin(b, 3), LIMIT_IDLE_PRODUCERS | state_flag(STATE_PRODUCERS), (struct slice){0});
     end(b, 3);
     for (int i = 0; i < ASSURED; i++) assert_int_equal(produce(b, (struct batch){i, .records = 1, .tenant = 1}), i);
     restart(b);
-    uint64_t bytes = queue_machine_producer_bytes(b->queues);
+    uint64_t bytes = queue_machine_state_bytes(b->queues, STATE_PRODUCERS);
     assert_int_equal(produce(b, next), REFUSED(PARTITION_TOO_MANY_PRODUCERS));
     assert_int_equal(send_as(b, 0, 0, 1, 1), ASSURED);
     assert_int_equal(produce(b, (struct batch){ASSURED + 1, .records = 1, .tenant = 2}), ASSURED + 1);
     pass(b, PARTITION_PRODUCER_PROTECTED_MS);
     assert_int_equal(produce(b, next), ASSURED + 2);
-    assert_true(queue_machine_producer_bytes(b->queues) < bytes);
+    assert_true(queue_machine_state_bytes(b->queues, STATE_PRODUCERS) < bytes);
     flush(b);
 }
 

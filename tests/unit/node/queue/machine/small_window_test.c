@@ -103,7 +103,7 @@ static void a_large_message_of_a_group_or_fair_key_waits_for_its_window(void **s
 static void a_port_limits_consumers_without_prefetch_until_it_closes(void **state)
 {
     struct bench *b = *state;
-    command_unacked_limit_encode(begin(b, 3), LIMIT);
+    command_state_limit_encode(begin(b, 3), LIMIT, (struct slice){0});
     end(b, 3);
     configure_at(b, 1, QUEUE, plain_settings());
     attach(b, 1, QUEUE, 1, 0);
@@ -127,7 +127,7 @@ static void expect_deliveries_under_a_limit(void **state, uint64_t ttl_ms, struc
     struct bench *b = *state;
     struct queue_settings s = plain_settings();
     s.message_ttl_ms = (int64_t)ttl_ms;
-    command_unacked_limit_encode(begin(b, 3), LIMIT);
+    command_state_limit_encode(begin(b, 3), LIMIT, (struct slice){0});
     end(b, 3);
     command_window_encode(begin(b, 1), (struct command_window){(LIMIT + 2) * WINDOW_DELIVERY_BYTES});
     end(b, 1);
@@ -195,7 +195,7 @@ static void tiny_messages_fill_a_window_with_their_overhead(void **state)
 static void the_limit_spares_a_high_prefetch_count(void **state)
 {
     struct bench *b = *state;
-    command_unacked_limit_encode(begin(b, 3), 1);
+    command_state_limit_encode(begin(b, 3), 1, (struct slice){0});
     end(b, 3);
     configure_at(b, 1, QUEUE, plain_settings());
     attach(b, 1, QUEUE, 1, UINT16_MAX);
@@ -206,7 +206,7 @@ static void the_limit_spares_a_high_prefetch_count(void **state)
 static void a_strict_limit_covers_prefetch_counts_and_gets(void **state)
 {
     struct bench *b = *state;
-    command_unacked_limit_encode(begin(b, 3), 2 | LIMIT_ALL_CLIENTS);
+    command_state_limit_encode(begin(b, 3), 2 | LIMIT_ALL_CLIENTS, (struct slice){0});
     end(b, 3);
     configure_at(b, 1, QUEUE, plain_settings());
     attach(b, 1, QUEUE, 1, UINT16_MAX);
@@ -214,13 +214,13 @@ static void a_strict_limit_covers_prefetch_counts_and_gets(void **state)
     restart(b);
     for (int i = 0; i < 3; i++) get(b, 2, QUEUE);
     counts(b, QUEUE, BURST - 4, 4);
-    command_unacked_limit_encode(begin(b, 3), LIMIT_HALVES);
+    command_state_limit_encode(begin(b, 3), state_flag(STATE_HALVES), (struct slice){0});
     end(b, 3);
     counts(b, QUEUE, 0, BURST);
     restart(b);
-    assert_true(queue_machine_limits_halves(b->queues));
+    assert_true(queue_machine_limits_vhost(b->queues, STATE_HALVES, slice_str("any")));
     close_port(b, 3);
-    assert_false(queue_machine_limits_halves(b->queues));
+    assert_false(queue_machine_limits_vhost(b->queues, STATE_HALVES, slice_str("any")));
 }
 
 static void hold_new_messages_behind_retries(struct bench *b, struct queue_settings s)
@@ -235,7 +235,7 @@ static void hold_new_messages_behind_retries(struct bench *b, struct queue_setti
     requeue(b, 1, 1);
     pass(b, DELAY_MS / 2);
     for (uint64_t dseq = 2; dseq <= RETRIES; dseq++) requeue(b, 1, dseq);
-    command_unacked_limit_encode(begin(b, 3), 1);
+    command_state_limit_encode(begin(b, 3), 1, (struct slice){0});
     end(b, 3);
     requeue(b, 1, RETRIES + 1);
     restart(b);

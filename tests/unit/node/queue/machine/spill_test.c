@@ -383,9 +383,14 @@ enum { CONSUMER_PORT = 1, GET_PORT = 2, LIMITING_PORT = 3 };
 static struct bench *start_limited(struct bench *b)
 {
     queue_machine_set_bounds(start(b)->queues, &(struct queue_bounds){0});
-    command_unacked_limit_encode(begin(b, LIMITING_PORT), LIMIT_PENDING);
-    end(b, LIMITING_PORT);
+    limit_owner(b, LIMITING_PORT, state_key_of_vhost(STATE_PENDING, slice_str("/")));
     return b;
+}
+
+static void add_own_bytes(void *sum, struct slice vhost, uint64_t queue, uint64_t bytes)
+{
+    (void)queue;
+    if (slice_is(vhost, "/")) *(uint64_t *)sum += bytes;
 }
 
 static void consumers_wait_while_a_replica_lacks_memory_for_their_rejections(void **state)
@@ -400,16 +405,33 @@ static void consumers_wait_while_a_replica_lacks_memory_for_their_rejections(voi
         end(b, CONSUMER_PORT);
         route_to(b, 0);
     }
-    uint64_t bytes = queue_machine_unspilled_bytes(b->queues);
+    uint64_t bytes = queue_machine_state_bytes(b->queues, STATE_PENDING);
     assert_true(bytes > PENDING_ASSURED);
     restart(b);
-    assert_int_equal(queue_machine_unspilled_bytes(b->queues), bytes);
+    assert_int_equal(queue_machine_state_bytes(b->queues, STATE_PENDING), bytes);
     get(b, GET_PORT, SOURCE);
     counts(b, SOURCE, 2, 0);
+    uint64_t own_bytes = 0;
+    queue_machine_state_owners(b->queues, STATE_PENDING, add_own_bytes, &own_bytes);
+    assert_true(own_bytes >= bytes);
     take_visible(b);
     pass(b, 1);
     counts(b, SOURCE, 1, 1);
-    assert_int_equal(queue_machine_unspilled_bytes(b->queues), 0);
+    assert_int_equal(queue_machine_state_bytes(b->queues, STATE_PENDING), 0);
+}
+
+static void the_limit_of_another_vhost_stops_no_consumer(void **state)
+{
+    struct bench *b = start_limited(*state);
+    limit_owner(b, LIMITING_PORT, state_key_of_vhost(STATE_PENDING, slice_str("other")));
+    attach(b, CONSUMER_PORT, SOURCE, 1, 1);
+    for (unsigned i = 1; i <= PENDING_ASSURED + 2; i++) {
+        publish(b, SOURCE, "m");
+        counts(b, SOURCE, 0, 1);
+        command_modify_encode(begin(b, CONSUMER_PORT), &(struct command_modify){SETTLE_REJECT, i, i});
+        end(b, CONSUMER_PORT);
+        route_to(b, 0);
+    }
 }
 
 static void only_the_delayed_exchange_with_a_backlog_waits_for_memory(void **state)
@@ -421,7 +443,7 @@ static void only_the_delayed_exchange_with_a_backlog_waits_for_memory(void **sta
     end(b, 0);
     pass(b, 2);
     assert_int_equal(queue_machine_postponed(b->queues), 5);
-    close_port(b, LIMITING_PORT);
+    limit_owner(b, LIMITING_PORT, state_key_of_vhost(STATE_PENDING, slice_str("other")));
     pass(b, 1);
     assert_int_equal(queue_machine_postponed(b->queues), 0);
 }
@@ -436,6 +458,7 @@ int main(void)
         BENCH_TEST(a_lane_that_moves_gets_whole_batches),
         BENCH_TEST(a_queue_whose_dead_letters_move_keeps_its_pace),
         BENCH_TEST(consumers_wait_while_a_replica_lacks_memory_for_their_rejections),
+        BENCH_TEST(the_limit_of_another_vhost_stops_no_consumer),
         BENCH_TEST(only_the_delayed_exchange_with_a_backlog_waits_for_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
