@@ -111,6 +111,24 @@ def test_publishers_that_do_not_read_returned_messages(node):
     kit.wait_for("the end of the limit", lambda: waiting(node, "connection") == 0)
 
 
+@pytest.mark.extended
+def test_a_crowd_that_never_acknowledges(node):
+    """The lowest allowances of its channels would exceed the watermark, so each stops earlier"""
+    with kit.connected(node) as client, contextlib.ExitStack() as stack:
+        queues = fill_queues(client, 100, 0)
+        crowd = kit.connect(node, heartbeat=0)
+        stack.callback(crowd.abort)
+        for channel in range(2, 2002):
+            crowd.open_channel(channel)
+            crowd.call(channel, "basic.consume", queue=queues[channel % len(queues)])
+        for _ in range(50):
+            kit.publish(client, "", kit.numbered(100), exchange="amq.fanout")
+            discard_input(crowd)
+        kit.wait_for("the limit", lambda: discard_input(crowd) or waiting(node, "channel") == 2000, interval=0.01)
+        assert sum(queue["messages_unacknowledged"] for queue in node.get_json("/api/queues")) < 2000 * 200
+        assert "alarm set" not in kit.read_log(node)
+
+
 def test_leaked_consumer_groups():
     """New groups are refused before the alarm. Older ones, and those of other vhosts, still commit"""
     if kit.is_sanitized():

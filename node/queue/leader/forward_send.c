@@ -5,6 +5,7 @@
  *                          ^                            | refused
  *                          +--------- WAITING <---------+ */
 #include "base/heap.h"
+#include "base/memory_claim.h"
 #include "base/u64.h"
 #include "node/queue/leader/discard.h"
 #include "node/queue/leader/forward_loan.h"
@@ -17,6 +18,7 @@
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/publish.h"
 #include "node/queue/port/reach.h"
+#include "node/queue/port/unacked_budget.h"
 #include "router/members.h"
 
 enum {
@@ -33,6 +35,7 @@ enum {
     SHARE_MISSES_MAX = 32,  /* other lanes that are compared in vain before a batch goes without the rest */
     BATCH_ASSURED = 256,    /* messages that a batch may have ... */
     ALL_ASSURED = 131072,   /* ... unless the batches of all lanes would then have more than this */
+    COPY_BYTES = 4096,      /* of free memory for each of those, which its target may deliver at once */
     BATCHES_SHARED = 16384, /* further messages, which the lanes divide among themselves */
     BATCH_OVERHEAD = 256    /* bytes that a batch counts for besides its contents */
 };
@@ -304,7 +307,9 @@ static uint32_t batch_limit(const struct host *h, const struct sending_lane *lan
     const struct forward_sending *s = &h->forwarding.sending;
     CHECK(s->lanes.count > s->waiting_count);
     uint64_t lanes = s->lanes.count - s->waiting_count;
-    uint32_t share = (uint32_t)(u64_min(BATCH_ASSURED, (ALL_ASSURED + lanes - 1) / lanes) + (BATCHES_SHARED / lanes));
+    uint64_t room = memory_claims_room_bytes(memory_account_of(h->broker), h->broker->now_ms);
+    uint64_t all = u64_min(ALL_ASSURED, (room / COPY_BYTES) + 1);
+    uint32_t share = (uint32_t)(u64_min(BATCH_ASSURED, (all + lanes - 1) / lanes) + (BATCHES_SHARED / lanes));
     return lane->repeats ? 1 : lane->batch_max < share ? lane->batch_max : share;
 }
 

@@ -30,5 +30,7 @@ void queue_machine_holders(const struct queue_machine *m, uint64_t queue, struct
 /* Returns the number of ports that have reached the group's limit for unacknowledged messages (window.h). If there is one,
  * it sets the port, the client and the messages of `largest`. It passes over all ports. */
 uint64_t queue_machine_limited_holders(const struct queue_machine *m, struct holder *largest);
+/* Returns the number of ports with unacknowledged messages. It passes over all ports. */
+uint64_t queue_machine_holder_count(const struct queue_machine *m);
 
 #endif

@@ -84,12 +84,24 @@ static struct queue_machine *no_machine(struct broker *b, uint32_t group)
 
 /* --- The verdicts --- */
 
+/* The lowest allowances of thousands of channels would exceed the memory, so together they get only the reserve. */
+static uint64_t part_of_reserve(struct broker *b, machine_finder *machine_of)
+{
+    uint64_t holders = 0;
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        const struct queue_machine *m = machine_of(b, group);
+        if (m) holders += queue_machine_holder_count(m);
+    }
+    return u64_max(2 * memory_account_of(b)->assured_bytes / u64_max(holders * b->params.shard_count, 1), UNACKED_BYTES);
+}
+
 /* Returns the allowance in messages, or 0 for none. */
 static uint32_t allowed_messages(struct broker *b, machine_finder *machine_of)
 {
     struct memory_account *account = memory_account_of(b);
     uint64_t allowance = memory_account_allowance(account, USE_UNACKED, b->now_ms);
     if (allowance == MEMORY_UNLIMITED) return 0;
+    if (allowance == account->owner_min_bytes) allowance = u64_min(allowance, part_of_reserve(b, machine_of));
     uint64_t messages = allowance / UNACKED_BYTES;
     unsigned shift = 0;
     while (messages >> shift >= ROUNDED_BELOW) shift++;

@@ -92,3 +92,10 @@ uint64_t queue_machine_limited_holders(const struct queue_machine *m, struct hol
     }
     return count;
 }
+
+uint64_t queue_machine_holder_count(const struct queue_machine *m)
+{
+    uint64_t count = 0;
+    LIST_FOR(&m->ports.order, link) count += LIST_ITEM(link, struct machine_port, base.link)->unacked > 0;
+    return count;
+}
