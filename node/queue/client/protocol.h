@@ -10,6 +10,7 @@
 struct session {
     const struct session_protocol *protocol;
     struct output_account account;
+    bool has_new_range; /* It arrived after the session's last turn, so the session has had no chance to use it. */
 };
 
 struct session_protocol {

@@ -34,12 +34,13 @@ void session_deliver(struct session *s, uint16_t channel, const struct session_d
 
 void session_piece(struct session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next)
 {
+    s->has_new_range = true;
     if (s->protocol->piece) s->protocol->piece(s, channel, reader, piece, next);
 }
 
 bool session_drop_range(struct session *s, uint16_t channel, uint32_t reader, uint64_t *offset)
 {
-    return s->protocol->drop_range && s->protocol->drop_range(s, channel, reader, offset);
+    return !s->has_new_range && s->protocol->drop_range && s->protocol->drop_range(s, channel, reader, offset);
 }
 
 bool session_is_closing(const struct session *s)

@@ -152,7 +152,7 @@ void session_credit(struct session *s, uint16_t channel, const struct session_cr
  * reader with `wants_newest`. */
 void session_piece(struct session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next);
 /* Frees the range of a consumer that cannot use it now, and moves `offset` back to where it has to continue. Returns false
- * if the range is in use. */
+ * if the range is in use, or if the session has not had a turn since its last range arrived. */
 bool session_drop_range(struct session *s, uint16_t channel, uint32_t reader, uint64_t *offset);
 /* A reader that joined a team (backend.h) is the active one from here on, or is to stop: backend.part() says when it has.
  * Told again after a change of leader, whether it is news or not. */

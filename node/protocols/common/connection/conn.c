@@ -80,6 +80,7 @@ void session_turn_end(struct session *s, uint64_t now_ms)
 {
     struct conn *c = conn_of(s);
     c->now_ms = now_ms;
+    s->has_new_range = false;
     conn_protocol_of(c)->turn_end(c);
 }
 

@@ -109,6 +109,7 @@ static void come_with(struct harness *h, uint64_t first, const char *const *bodi
     buf_put_slice(&piece, buf_slice(&entries));
     struct blob *blob = blob_copy(piece.data, piece.size);
     session_piece(h->session, 1, 1, (struct part){blob, 0, blob->size}, first + line.messages);
+    assert_false(session_drop_range(h->session, 1, 1, &first)); /* Otherwise a node without memory would read it forever. */
     session_turn_end(h->session, h->now_ms);
     blob_unref(blob);
     buf_close(&entries);
