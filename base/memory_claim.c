@@ -152,6 +152,16 @@ void memory_claim_note_resident(struct memory_account *a, struct memory_claim *c
     set_reserved(a, claim, claim->bytes - u64_min(claim->bytes, bytes));
 }
 
+void memory_claim_shrink(struct memory_account *a, struct memory_claim *claim, uint64_t bytes)
+{
+    CHECK(bytes);
+    CHECK(!claim->wanted_bytes);
+    uint64_t less = claim->bytes - u64_min(claim->bytes, bytes);
+    if (!claim->is_overdraft) memory_account_add(a, claim->use, -(int64_t)less);
+    set_reserved(a, claim, claim->reserved_bytes - u64_min(claim->reserved_bytes, less));
+    claim->bytes -= less;
+}
+
 void memory_claim_release(struct memory_account *a, struct memory_claim *claim)
 {
     if (claim->wanted_bytes) end_wait(a, claim);

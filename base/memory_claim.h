@@ -31,6 +31,8 @@ bool memory_claim_try(struct memory_account *a, struct memory_claim *claim, uint
 bool memory_claim_request(struct memory_account *a, struct memory_claim *claim, uint64_t bytes, uint64_t now_ms);
 /* Notes how much of the granted memory is in use, and therefore measured. */
 void memory_claim_note_resident(struct memory_account *a, struct memory_claim *claim, uint64_t bytes);
+/* Lowers a claim that is not waiting to `bytes`, which must not be 0. A claim that has no more stays as it is. */
+void memory_claim_shrink(struct memory_account *a, struct memory_claim *claim, uint64_t bytes);
 /* Gives back what the claim holds, and ends its wait. It may be repeated, and the claim may be used again. */
 void memory_claim_release(struct memory_account *a, struct memory_claim *claim);
 

@@ -231,10 +231,10 @@ def test_slow_publishers_make_way():
     settings = {"vm_memory_high_watermark.absolute": 1024 * MIB, "max_message_size": 128 * MIB}
     with concurrent.futures.ThreadPoolExecutor(1) as pool, serving(Amqp091, **settings) as (_, node), contextlib.ExitStack() as stack:
         uploaders = [kit.connect(node) for _ in range(5)]
-        for uploader, size in zip(uploaders, [48, 128, 128, 128, 128]):
+        for uploader, size in zip(uploaders, [48, 96, 128, 128, 128]):
             stack.callback(uploader.abort)
             announce(uploader, 1, size * MIB)
-        publish = pool.submit(Amqp091(node).publish, bytes(3 * MIB))
+        publish = pool.submit(Amqp091(node).publish, bytes(64 * MIB))
         while concurrent.futures.wait([publish], 0.1).not_done:
             for uploader in uploaders:
                 send_frame(uploader, amqp.FRAME_BODY, 1, bytes(16384))

@@ -225,6 +225,14 @@ static size_t arriving_bytes(const struct conn *conn)
     return conn->has_work ? conn->expected_bytes : u64_max(conn->expected_bytes, buffered_bytes(conn));
 }
 
+/* A slow message claims its copy only with its last step. */
+static size_t needed_bytes(const struct client_memory *m)
+{
+    const struct conn *conn = conn_of(m->session);
+    size_t next = conn_unfinished_bytes(conn) + NET_READ_SIZE;
+    return m->is_slow && next < arriving_bytes(conn) ? next : MESSAGE_COPIES * arriving_bytes(conn);
+}
+
 static bool has_claim(const struct client_memory *m)
 {
     return m->claim.bytes || m->claim.wanted_bytes;
@@ -265,6 +273,7 @@ static void release(struct client_memory *m)
         conn_trim_input(conn_of(m->session));
         ports_trim_connection(m->broker);
     }
+    m->is_slow = false;
     memory_claim_release(account_of(m), &m->claim);
 }
 
@@ -321,10 +330,19 @@ static bool update_claim(struct client_memory *m)
     if (m->claim.wanted_bytes) return blocks_itself(conn);
     if (conn->has_finished_message && broker_connection_congested(m->broker)) return true; /* Flow control stops it. */
     client_memory_note_input(m, 0);
-    bool is_granted = memory_claim_request(account_of(m), &m->claim, MESSAGE_COPIES * bytes, shard_now_ms(m->shard));
+    bool is_granted = memory_claim_request(account_of(m), &m->claim, needed_bytes(m), shard_now_ms(m->shard));
     memory_claim_note_resident(account_of(m), &m->claim, conn_unfinished_bytes(conn));
     if (!is_granted) conn_trim_input(conn);
     return is_granted || blocks_itself(conn);
+}
+
+/* Otherwise a few slow uploads would make others wait for memory that nobody uses. */
+static void give_back_unused(struct client_memory *m)
+{
+    const struct conn *conn = conn_of(m->session);
+    if (!m->claim.bytes || m->claim.wanted_bytes || conn->has_finished_message || arriving_bytes(conn) <= step_bytes(m)) return;
+    m->is_slow = true;
+    memory_claim_shrink(account_of(m), &m->claim, needed_bytes(m));
 }
 
 bool client_memory_may_read(struct client_memory *m)
@@ -427,6 +445,7 @@ void client_memory_second(struct shard *s)
         struct client_memory *m = LIST_ITEM(link, struct client_memory, active_link);
         if (!is_link(m)) object_account_measure(&m->account);
         report_wait(m);
+        give_back_unused(m);
         if (!has_claim(m) && !conn_of(m->session)->has_work) deactivate(m);
     }
     client_memory_follow_free(s);
