@@ -7,6 +7,7 @@ enum {
     RESERVE_DIVISOR = 8,
     RESERVE_BYTES_MIN = 48 << 20, /* This is more than an alarm needs in order to end. */
     OWNER_BYTES_MIN = 75 << 10,   /* or 256 unacknowledged messages */
+    SMALL_OWNER_DIVISOR = 32,     /* Any owner may hold this part of what is left of half the reserve. */
     CHECKPOINT_DIVISOR = 3,       /* A checkpoint needs this part of the memory of unacknowledged messages again. */
 };
 
@@ -64,12 +65,16 @@ static uint64_t measure(struct memory_account *a, uint64_t now_ms)
     return a->measured_bytes;
 }
 
-uint64_t memory_account_free_bytes(struct memory_account *a, uint64_t now_ms)
+static uint64_t used_bytes(struct memory_account *a, uint64_t now_ms)
 {
-    if (!a->usable_bytes) return MEMORY_UNLIMITED;
     uint64_t not_resident = memory_account_total(a, USE_RESERVED) + memory_account_total(a, USE_SOCKETS) +
                             (memory_account_total(a, USE_UNACKED) / CHECKPOINT_DIVISOR);
-    return minus(a->usable_bytes, measure(a, now_ms) + not_resident);
+    return measure(a, now_ms) + not_resident;
+}
+
+uint64_t memory_account_free_bytes(struct memory_account *a, uint64_t now_ms)
+{
+    return a->usable_bytes ? minus(a->usable_bytes, used_bytes(a, now_ms)) : MEMORY_UNLIMITED;
 }
 
 bool memory_account_is_short(struct memory_account *a, uint64_t now_ms)
@@ -83,7 +88,10 @@ uint64_t memory_account_allowance(struct memory_account *a, enum memory_use use,
     uint64_t assured = minus(a->assured_bytes, total);
     /* No owner holds more than the total, so none can have reached an allowance above it. */
     if (!a->usable_bytes || total < MEMORY_ALLOWANCE_FACTOR * assured) return MEMORY_UNLIMITED;
-    return u64_max(MEMORY_ALLOWANCE_FACTOR * u64_max(memory_account_free_bytes(a, now_ms), assured), a->owner_min_bytes);
+    /* Dozens of large owners leave nothing free, and that must not stop the small ones. */
+    uint64_t reserve = u64_min(minus(a->usable_bytes + a->assured_bytes, used_bytes(a, now_ms)), a->assured_bytes);
+    uint64_t least = u64_max(reserve / SMALL_OWNER_DIVISOR, a->owner_min_bytes);
+    return u64_max(MEMORY_ALLOWANCE_FACTOR * u64_max(memory_account_free_bytes(a, now_ms), assured), least);
 }
 
 uint64_t memory_account_state_allowance(struct memory_account *a, uint64_t now_ms)

@@ -81,6 +81,14 @@ static void a_use_keeps_its_assured_part_of_a_full_node(void **state)
     assert_int_equal(memory_account_allowance(&a, USE_UNACKED, UINT32_MAX), a.owner_min_bytes);
 }
 
+static void small_owners_use_the_reserve_when_nothing_is_free(void **state)
+{
+    (void)state;
+    struct memory_account a = account_with(USABLE_MIB + ASSURED_MIB - 32);
+    memory_account_charge(&a, USE_REPLIES, 500 * MIB);
+    assert_int_equal(memory_account_allowance(&a, USE_REPLIES, 0), MIB);
+}
+
 static void shards_share_their_sums_and_leave_room_for_checkpoints(void **state)
 {
     (void)state;
@@ -129,6 +137,7 @@ int main(void)
         cmocka_unit_test(a_lone_owner_gets_four_fifths),
         cmocka_unit_test(many_owners_stop_before_the_reserve),
         cmocka_unit_test(a_use_keeps_its_assured_part_of_a_full_node),
+        cmocka_unit_test(small_owners_use_the_reserve_when_nothing_is_free),
         cmocka_unit_test(shards_share_their_sums_and_leave_room_for_checkpoints),
         cmocka_unit_test(objects_are_refused_only_if_they_fill_the_memory),
     };
