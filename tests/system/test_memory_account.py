@@ -9,7 +9,7 @@ import kit
 from http_api import Api
 from kafka_kit import kafka_cluster
 from kafka_requests import Connection
-from resource_kit import MIB, fill_queues, peak_memory
+from resource_kit import MIB, fill_queues, memory_top, peak_memory
 
 WATERMARK_MIB = 128
 INVALID_COMMIT_OFFSET_SIZE = 28
@@ -152,5 +152,6 @@ def test_leaked_consumer_groups():
         refusals = kit.metric(node, 'warren_memory_refusals_total{kind="consumer_group"}')
         assert refusals == errors.count(INVALID_COMMIT_OFFSET_SIZE)
         assert kit.metric(node, 'warren_memory_limited_vhost_bytes{vhost="/",kind="consumer_groups"}') > 16 * MIB
+        assert memory_top(node)["vhosts"][0]["bytes"] > 16 * MIB
         assert any("node consumer_groups_limited" in line and ' vhost="/" ' in line for line in kit.read_log(node).splitlines())
         assert "alarm set" not in kit.read_log(node)

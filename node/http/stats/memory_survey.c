@@ -8,10 +8,11 @@
 #include "node/http/stats/process.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/queue/port/fanout.h"
+#include "node/queue/port/unacked_budget.h"
 #include "node/runtime/shard/client_memory.h"
 #include "node/runtime/shard/socket_memory.h"
 
-enum { UNACKED_BYTES = 64 }; /* in the channel; the queue's part counts for the queue */
+enum { DELIVERY_TAG_BYTES = 64 }; /* in the channel; the queue's part counts for the queue */
 
 enum purpose { MESSAGES, QUEUES, DEFINITIONS, CONNECTIONS, CHANNELS, PUBLISHES, DELIVERIES, PURPOSES };
 static const char *const purpose_names[PURPOSES] = {"messages", "queues",    "definitions", "connections",
@@ -105,7 +106,7 @@ static void add_connection(struct shard *s, const struct shard_connection_info *
     }
     uint64_t bytes[PURPOSES] = {
         [CONNECTIONS] = account ? account->connection_bytes : 0,
-        [CHANNELS] = shard_object_budget(s)->measure(info->handle) + unacked * UNACKED_BYTES,
+        [CHANNELS] = shard_object_budget(s)->measure(info->handle) + unacked * DELIVERY_TAG_BYTES,
         [PUBLISHES] = conn_unfinished_bytes(conn) + admission_resident_bytes(info->broker),
         [DELIVERIES] = output_memory(conn),
     };
@@ -180,6 +181,17 @@ static void add_vhosts(struct shard *s, void *arg)
     }
 }
 
+static void add_limited_state(void *arg, struct slice vhost, const char *kind, uint64_t bytes)
+{
+    (void)kind;
+    add_to(&((struct survey *)arg)->vhosts, vhost, bytes, 0, 0);
+}
+
+static void add_limited_vhosts(struct shard *s, void *arg)
+{
+    vhost_states_list(&unacked_budget_of(shard_broker(s))->vhosts, add_limited_state, arg);
+}
+
 static void add_creators(struct shard *s, void *arg)
 {
     struct survey *survey = arg;
@@ -244,6 +256,7 @@ json_t *memory_survey_here(struct http *h)
         walk(s, add_queues, &survey);
     }
     walk(node_shard(node, 0), add_vhosts, &survey);
+    for (uint16_t i = 0; i < settings->shard_count; i++) shard_call_any(node_shard(node, i), add_limited_vhosts, &survey);
     walk(node_shard(node, 0), add_creators, &survey);
     uint64_t resident = process_resident_bytes();
     json_t *o = json_object();
