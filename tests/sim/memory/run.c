@@ -23,6 +23,7 @@ enum {
     MODEST_GAP_MS = 200,
     MODEST_WORDS = 100,
     MODEST_ROUNDS_PER_CONNECTION = 10,
+    ALARM_MAX_MS = 3 * MEMORY_TIMEOUT_MS,
     PHASE_MAX_MS = CROWD_MAX * MODEST_WAIT_MAX_MS, /* A full node closes its stuck connections one after another. */
     DISK_FAULT_BYTES_MIN = 8 << 20, /* Smaller temporary files would not end a disk alarm. */
     TRACE_EVERY_MS = 500,
@@ -37,6 +38,7 @@ struct run {
     unsigned next_client, quiet_steps;
     uint64_t short_ms;  /* when the memory was last not free, or 0 */
     uint64_t alarm_ms;  /* when a disk alarm last blocked all publishers, or 0 */
+    uint64_t no_memory_alarm_ms; /* when the node last had no memory alarm */
     bool has_file_fault;
     uint64_t trace_at_ms, heap_peak_bytes, temporary_bytes;
     unsigned closed, refused;
@@ -73,6 +75,9 @@ static void check_heap(struct run *r)
     r->heap_peak_bytes = u64_max(r->heap_peak_bytes, heap);
     if (heap + (2 * r->plan.unfinished_bytes) > (watermark - memory_reserve_bytes(watermark)) / 2) r->short_ms = now_ms;
     if (sandbox_has_alarm(ALARM_DISK)) r->alarm_ms = now_ms;
+    if (!sandbox_has_alarm(ALARM_MEMORY)) r->no_memory_alarm_ms = now_ms;
+    else r->modest_sent_ms = now_ms; /* The alarm blocks it too. */
+    if (now_ms > r->no_memory_alarm_ms + ALARM_MAX_MS) fail(r, "a memory alarm has not ended at %" PRIu64 " ms", now_ms);
     uint64_t limit = r->plan.has_one_kind ? watermark : sandbox_total_bytes();
     if (heap > limit)
         fail(r, "the node exceeds its limit at %" PRIu64 " ms: it uses %" PRIu64 " of %" PRIu64 " MiB", now_ms, heap / MIB,
