@@ -52,13 +52,8 @@ const char *object_kind_name(enum object_kind kind)
 
 bool object_memory_is_short(const struct object_totals *totals)
 {
-    return object_memory_would_be_short(totals, 0);
-}
-
-bool object_memory_would_be_short(const struct object_totals *totals, uint64_t more_bytes)
-{
     uint64_t watermark = atomic_load(&totals->watermark);
-    return watermark && totals->resident_bytes() + more_bytes + memory_reserve_bytes(watermark) >= watermark;
+    return watermark && totals->resident_bytes() + memory_reserve_bytes(watermark) >= watermark;
 }
 
 uint64_t object_definition_bytes(const struct object_totals *totals, struct footprint footprint)

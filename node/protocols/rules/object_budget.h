@@ -92,8 +92,6 @@ bool object_reserve_transaction(const struct principal *p, uint64_t bytes);
 void object_account_release_transaction(struct object_account *a, uint64_t bytes);
 /* Returns whether the node's resident memory is near its watermark. That takes a few system calls. Any thread. */
 bool object_memory_is_short(const struct object_totals *totals);
-/* The same after so many more bytes have been taken. */
-bool object_memory_would_be_short(const struct object_totals *totals, uint64_t more_bytes);
 
 /* Gives back what the client has closed. Call it regularly while the client is active. */
 void object_account_measure(struct object_account *a);

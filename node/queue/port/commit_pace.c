@@ -6,7 +6,6 @@
 enum {
     SMALL_DIVISOR = 64, /* A commit with this part of the bound never waits for others. */
     PAUSE_MS = 2000,    /* at most, for each window of uncommitted bytes, while memory is short */
-    STUCK_MS = 10000,   /* The oldest commit loses its place if it has not added a message for so long. */
 };
 
 static struct backend_channel *channel_at(const struct list *link)
@@ -105,9 +104,9 @@ void commit_pace_tick(struct broker *b)
 {
     struct list *commits = &b->ports->commits;
     if (list_empty(commits)) return;
-    /* Its Raft group may be unavailable, or its client may not read. */
+    /* A stuck commit loses its place. Its Raft group may be unavailable, or its client may not read. */
     struct backend_channel *oldest = channel_at(commits->next);
-    if (b->now_ms >= oldest->commit.active_ms + STUCK_MS && !oldest->commit.waiting_tag) {
+    if (b->now_ms >= oldest->commit.active_ms + MEMORY_TIMEOUT_MS && !oldest->commit.waiting_tag) {
         list_remove(&oldest->commit.link);
         list_append(commits, &oldest->commit.link);
     }
