@@ -186,7 +186,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'An ended or changed link of {{ $labels.instance }} has left a queue at its former source'
-          description: 'Run warrenctl list_link_cleanups to see the queue and its backlog. Move its messages with a shovel, or delete it. See docs/operate/links.md#federated-exchanges'
+          description: 'Run warrenctl list_link_cleanups to see the queue and its backlog. Unless a present link may use it, move its messages with a shovel, or delete it. See docs/operate/links.md#federated-exchanges'
       - alert: WarrenDownstreamAway
         expr: warren_downstream_up == 0 and warren_downstream_messages > 0
         for: 2m

@@ -86,7 +86,7 @@ tests:
       - {eval_time: 15m, alertname: WarrenLinkLeftQueue}
       - eval_time: 25m
         alertname: WarrenLinkLeftQueue
-        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'An ended or changed link of a has left a queue at its former source', description: 'Run warrenctl list_link_cleanups to see the queue and its backlog. Move its messages with a shovel, or delete it. See docs/operate/links.md#federated-exchanges'}}]
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'An ended or changed link of a has left a queue at its former source', description: 'Run warrenctl list_link_cleanups to see the queue and its backlog. Unless a present link may use it, move its messages with a shovel, or delete it. See docs/operate/links.md#federated-exchanges'}}]
       - {eval_time: 9m, alertname: WarrenDownstreamAway}
       - eval_time: 15m
         alertname: WarrenDownstreamAway

@@ -1,6 +1,7 @@
 """An upstream or a shovel's source is replaced: no message is lost, and the former queue is removed or shown."""
 
 import contextlib
+import socket
 import threading
 
 import pytest
@@ -183,6 +184,39 @@ def test_another_broker_for_a_shovel(node):
     set_shovel(api, "s", **keys)
     wait_arrived(node, [b"backlog"])
     kit.wait_for("the other queue to be deleted", lambda: [one["name"] for one in api.get("/queues/far")] == ["bound"])
+
+
+def test_address_that_is_down(node):
+    """While a former or a present address is down, a queue is listed as possibly in use, and raises no alert"""
+    api = Api(node)
+    add_vhost(api, "far")
+
+    def check_in_doubt(*messages):
+        def look():
+            rows = api.get("/link-cleanups")
+            return [one["messages"] for one in rows if "refused" in one["reason"]] == list(messages) and rows
+        rows = kit.wait_for("the cleanups", look)
+        assert all("do not delete it" in one["reason"] and not one["is_unused"] for one in rows)
+        assert "warren_link_cleanups 0" in node.get("/metrics")[1].decode()
+        return rows
+
+    with socket.socket() as down, kit.connected(node) as there, kit.connected(node, vhost="far") as here:
+        down.bind(("127.0.0.1", 0))
+        bind_federated(there, here)
+        set_upstream(api, "deleted", uri("127.0.0.1", node.amqp_port))
+        set_upstream(api, "offline", uri(*down.getsockname()))
+        set_policy(api, federation_upstream_set="all")
+        kit.wait_for("the link", lambda: "running" in [one["status"] for one in api.get("/federation-links")])
+        api.delete("/parameters/federation-upstream/far/deleted")
+        check_in_doubt(0)
+        kit.publish(there, "", kit.numbered(3), exchange="fed")
+        assert "still bound" in check_in_doubt(3)[0]["reason"]
+
+        keys = {"src_queue": None, "src_exchange": "fed", "dest_queue": "copies"}
+        set_shovel(api, "s", src_uri=uri(*down.getsockname()), **keys)
+        kit.wait_for("the shovel", lambda: api.get("/shovels"))
+        set_shovel(api, "s", src_uri=uri("127.0.0.1", node.amqp_port), **keys)
+        check_in_doubt(None, 3)
 
 
 @pytest.mark.long

@@ -110,7 +110,8 @@ static void add_downstreams(void *self, json_t *batch)
 
 static void count_cleanups(void *count, json_t *batch)
 {
-    *(uint64_t *)count += json_array_size(batch);
+    for (size_t i = 0; i < json_array_size(batch); i++)
+        *(uint64_t *)count += json_is_true(json_object_get(json_array_get(batch, i), "is_unused"));
     json_decref(batch);
 }
 
@@ -118,7 +119,7 @@ static void expose_cleanups(struct scrape *s, struct exposition *e)
 {
     uint64_t count = 0;
     link_cleanups_here(s->http, (struct sink){count_cleanups, &count});
-    expose_head(e, "link_cleanups", "gauge", "Queues that ended or changed links have left at their sources");
+    expose_head(e, "link_cleanups", "gauge", "Queues that ended or changed links have left, and that no present link uses");
     expose_count(e, "link_cleanups", slice_str(""), count);
 }
 

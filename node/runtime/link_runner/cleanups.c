@@ -60,7 +60,10 @@ void cleanups_end_exchange_link(struct runner *r, const struct worker *w, uint64
     if (!queue.size) {
         if (!plan_find(&r->dynamic, worker_item(w)))
             note_federation(r, worker_item(w), true, queue,
-                            "the link has not reached its upstream since it was started; delete any queue that it has there");
+                            former_links_has_successor(&r->dynamic, f)
+                                ? "the link has not reached its upstream since it was started; a present link may use its "
+                                  "queue there; do not delete it unless that is another broker"
+                                : "the link has not reached its upstream since it was started; delete any queue that it has there");
         return;
     }
     bool is_deleted = nodes && !former_links_has_successor(&r->dynamic, f) && look_is_deleted(r, worker_item(w));

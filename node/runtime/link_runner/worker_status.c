@@ -144,6 +144,7 @@ static json_t *cleanup_status(const struct worker *w)
     const struct plan_item *item = worker_item(w);
     json_t *task = json_of(slice_str(item->text), NULL);
     json_t *o = json_object();
+    struct buf reason = {0};
     uint32_t messages;
     set_text(o, "cleanup", plan_kind_word(item));
     if (item->kind != PLAN_STATIC_SHOVEL) set_text(o, "vhost", item->vhost);
@@ -152,7 +153,11 @@ static json_t *cleanup_status(const struct worker *w)
     set_uri(o, "uri", bridge_uri(w->bridge, BRIDGE_SOURCE));
     json_object_set(o, "queue", json_object_get(task, "queue"));
     json_object_set_new(o, "messages", cleanup_messages(w->cleanup, &messages) ? json_integer(messages) : json_null());
-    set_text(o, "reason", w->bridge->reason);
+    json_object_set_new(o, "is_unused", json_boolean(cleanup_is_unused(w->cleanup)));
+    cleanup_put_reason(w->cleanup, &reason);
+    buf_put_u8(&reason, 0);
+    set_text(o, "reason", (const char *)reason.data);
+    buf_close(&reason);
     json_decref(task);
     return o;
 }

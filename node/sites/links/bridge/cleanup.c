@@ -1,11 +1,15 @@
 #include "node/sites/links/bridge/cleanup.h"
 
+#include <stdio.h>
+
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/u64.h"
 #include "node/formats/message/table.h"
 #include "node/sites/links/bridge/json.h"
 #include "router/json.h"
+
+#define MAY_BE_USED "a present link may use this queue; do not delete it"
 
 enum { RETRY_STEP_MS = 500, MARKER_SUFFIX_SIZE = 17 };
 enum { CHANNEL_MARKER = 2, CHANNEL_WATCH = 3 }; /* A refusal closes its channel, and these requests may be refused. */
@@ -18,10 +22,13 @@ struct cleanup {
     json_t *task;
     struct client_uri *uris; /* those of "needed_at", and then "uri" */
     size_t needed_count;
+    size_t asked;          /* the index of the last of "needed_at" that was the destination */
     bool *leads_elsewhere; /* for each of "needed_at": the marker was not there */
     struct buf marker; /* its name; empty until the present connection has declared it */
     bool uses_other_marker;  /* The source has refused the marker's usual name. */
     bool deletes_plainly;    /* The queue does not support if-empty and if-unused. */
+    bool is_unused;          /* as cleanup_is_unused() returns it */
+    bool is_count_fresh;     /* The present attempt has counted the messages. */
     bool has_count, succeeded;
     uint32_t messages;
     uint64_t give_up_ms;
@@ -31,7 +38,9 @@ static void opened(struct bridge *b, enum bridge_side side);
 static void on_event(struct bridge *b, enum bridge_side side, const struct client_event *e);
 static void closed(struct bridge *b, enum bridge_side side, const struct client_event *e);
 static bool is_open(const struct cleanup *c, enum bridge_side side);
+static bool removes_only_binding(const struct cleanup *c);
 static size_t next_in_doubt(const struct cleanup *c);
+static void choose_destination(struct cleanup *c);
 static int parse_uris(struct cleanup *c, struct err *err);
 static void free_cleanup(struct cleanup *c);
 
@@ -47,6 +56,7 @@ struct cleanup *cleanup_create(const json_t *task, const struct bridge_host *hos
         return NULL;
     }
     c->give_up_ms = now_ms + CLEANUP_TIMEOUT_MS;
+    c->is_unused = !c->needed_count && !removes_only_binding(c);
     bridge_init(&c->bridge, &type, host, host_self, now_ms);
     c->bridge.name = json_object_get(task, "upstream") ? "Federation cleanup" : "Shovel cleanup";
     c->bridge.ends[BRIDGE_SOURCE] = (struct bridge_end){.uris = &c->uris[c->needed_count], .uri_count = 1};
@@ -76,13 +86,28 @@ bool cleanup_messages(const struct cleanup *c, uint32_t *messages)
     return c->has_count;
 }
 
+bool cleanup_is_unused(const struct cleanup *c)
+{
+    return c->is_unused;
+}
+
+void cleanup_put_reason(const struct cleanup *c, struct buf *text)
+{
+    if (!c->is_unused) buf_printf(text, MAY_BE_USED ". ");
+    if (c->has_count && !c->is_unused && next_in_doubt(c) < c->needed_count)
+        buf_printf(text, "If it is still bound, it fills until all present links can be checked. ");
+    buf_printf(text, "%s", c->bridge.reason);
+}
+
 void cleanup_turn(struct cleanup *c, uint64_t now_ms)
 {
     struct bridge *b = &c->bridge;
     b->reconnect_ms = u64_min((b->starts + 1) * RETRY_STEP_MS, CLEANUP_RETRY_MAX_MS);
-    if (b->failed) b->ends[BRIDGE_DEST].uris = &c->uris[next_in_doubt(c)];
+    if (b->failed) choose_destination(c);
     b->source_fine = false; /* The next attempt begins at the source again, even if only the destination has failed. */
-    if (now_ms >= c->give_up_ms) bridge_finish(b, "abandoned after retrying for one day");
+    if (now_ms >= c->give_up_ms)
+        bridge_finish(b, c->is_unused ? "abandoned after retrying for one day; delete the queue yourself"
+                                      : "abandoned after retrying for one day; " MAY_BE_USED);
     bridge_turn(b, now_ms);
     if (!is_open(c, BRIDGE_SOURCE)) buf_clear(&c->marker);
 }
@@ -125,6 +150,11 @@ static bool is_open(const struct cleanup *c, enum bridge_side side)
 {
     const struct client *client = c->bridge.ends[side].client;
     return client && client_state(client) == CLIENT_OPEN;
+}
+
+static bool removes_only_binding(const struct cleanup *c)
+{
+    return !json_object_get(c->task, "needed_at") && json_object_get(c->task, "exchange");
 }
 
 static void request(struct cleanup *c, enum bridge_side side, uint16_t channel, const struct amqp_method *m,
@@ -170,10 +200,27 @@ static size_t dest_index(const struct cleanup *c)
 static size_t next_in_doubt(const struct cleanup *c)
 {
     for (size_t step = 1; step <= c->needed_count; step++) {
-        size_t index = (dest_index(c) + step) % c->needed_count;
+        size_t index = (c->asked + step) % c->needed_count;
         if (!c->leads_elsewhere[index]) return index;
     }
     return c->needed_count;
+}
+
+/* A destination that refuses connections ends an attempt before the source has replied, so the next one only counts. */
+static void choose_destination(struct cleanup *c)
+{
+    bool only_counts = !c->is_count_fresh && dest_index(c) < c->needed_count;
+    size_t next = only_counts ? c->needed_count : next_in_doubt(c);
+    if (next < c->needed_count) c->asked = next;
+    c->bridge.ends[BRIDGE_DEST].uris = &c->uris[next];
+    c->is_count_fresh = false;
+}
+
+static void repeat_last_failure(struct cleanup *c)
+{
+    char reason[sizeof c->bridge.reason];
+    snprintf(reason, sizeof reason, "%s", c->bridge.reason);
+    bridge_fail(&c->bridge, "%s", reason);
 }
 
 /* A link's address may lead to this broker by the next attempt. */
@@ -286,12 +333,16 @@ static void delete_queue(struct cleanup *c, bool if_empty)
 static void on_count(struct cleanup *c, const struct amqp_queue_declare_ok *count, bool is_unbound)
 {
     bool releases = json_object_get(c->task, "needed_at") != NULL;
-    c->has_count = true;
+    bool is_in_doubt = next_in_doubt(c) < c->needed_count;
+    c->has_count = c->is_count_fresh = true;
+    if (!is_in_doubt || count->consumer_count) c->is_unused = !count->consumer_count && !removes_only_binding(c);
     c->messages = count->message_count;
     if (releases && c->messages) c->give_up_ms = c->bridge.now_ms + CLEANUP_TIMEOUT_MS;
-    if (next_in_doubt(c) < c->needed_count) {
+    if (is_in_doubt && dest_index(c) == c->needed_count) {
+        repeat_last_failure(c);
+    } else if (is_in_doubt) {
         declare_marker(c);
-    } else if (!releases && json_object_get(c->task, "exchange")) {
+    } else if (removes_only_binding(c)) {
         remove_binding(c, TOKEN_DONE);
     } else if (count->consumer_count) {
         try_later(c, "the queue still has a consumer");

@@ -37,6 +37,10 @@ struct bridge *cleanup_bridge(struct cleanup *c);
 bool cleanup_succeeded(const struct cleanup *c);
 /* Returns true and the number of ready messages in the queue at the last attempt, if the broker has ever replied. */
 bool cleanup_messages(const struct cleanup *c, uint32_t *messages);
+/* Returns whether it is known that no present link uses the queue. Until then, nothing may advise deleting it. */
+bool cleanup_is_unused(const struct cleanup *c);
+/* Appends why the task has not finished, for the operator. */
+void cleanup_put_reason(const struct cleanup *c, struct buf *text);
 void cleanup_turn(struct cleanup *c, uint64_t now_ms); /* in place of bridge_turn() */
 
 #endif
