@@ -3,6 +3,8 @@
 import contextlib
 import socket
 import threading
+import types
+import urllib.parse
 
 import pytest
 
@@ -102,7 +104,6 @@ def readdress_shovel(node, port, there):
     def point_at(host):
         set_shovel(Api(node), "s", src_uri=uri(host, port), src_queue=None, src_exchange="fed", dest_queue="bound")
 
-    add_vhost(Api(node), "far")
     there.call(1, "exchange.declare", exchange="fed", type="fanout", durable=True)
     kept = kit.read_log(node).count("leads to the same source")
     point_at("127.0.0.1")
@@ -121,6 +122,7 @@ def test_same_broker(node):
 
 def test_same_broker_for_a_shovel(node):
     """Every confirmed message arrives while a shovel gets another address of its exchange"""
+    add_vhost(Api(node), "far")
     with kit.connected(node) as there:
         readdress_shovel(node, node.amqp_port, there)
 
@@ -227,11 +229,13 @@ def test_rabbitmq(version):
     with pair(version) as both, both.rabbit.connected() as there:
         node, port = both.cluster.nodes[0], both.rabbit.amqp_port
         replace_upstream(node, port, there)
-        Api(node).delete("/parameters/federation-upstream/far/third")
+        for upstream in ("third", "second"):
+            Api(node).delete(f"/parameters/federation-upstream/far/{upstream}")
         wait_links(Api(node))
         readdress_shovel(node, port, there)
         Api(node).delete("/parameters/shovel/%2F/s")
-        move_to_another_broker(node, Api(both.rabbit.url, "guest", "guest", kit.PATIENCE), port, there, **{"queue-type": "quorum"})
+        rabbit = types.SimpleNamespace(host="127.0.0.1", http_port=urllib.parse.urlsplit(both.rabbit.url).port)
+        move_to_another_broker(node, Api(rabbit), port, there, **{"queue-type": "quorum"})
 
 
 @pytest.mark.long
