@@ -523,8 +523,9 @@ static bool read_original_line(const struct run *r, struct file *index, uint32_t
 static bool is_another_segment(const struct run *r, struct file *index)
 {
     struct run_line line;
-    if (!r->lines) return false;
-    if (read_original_line(r, index, 0, &line) && line.first != r->first) return true;
+    if (!r->lines || !read_original_line(r, index, 0, &line)) return false;
+    if (line.at) return false; /* The records have moved, which is damage. */
+    if (line.first != r->first) return true;
     return read_original_line(r, index, r->lines - 1, &line) &&
            (line.first + line.messages != r->next || (uint64_t)line.at + line.size + line.extra != r->size);
 }
