@@ -35,7 +35,7 @@ static void add_blocks(struct get_reply *reply, enum encoding encoding, struct s
 struct get_reply *get_reply_create(struct http *http)
 {
     struct get_reply *reply = mem_zalloc(sizeof *reply);
-    uint64_t pool_bytes = thread_memory_pool_bytes(http->params.node, atomic_load(&http->fetched_bytes));
+    uint64_t pool_bytes = thread_memory_pool_bytes(http->params.node, atomic_load(&http->fetched_bytes), MEMORY_ALLOWANCE_FACTOR);
     reply->budget.http = http;
     reply->budget.node_bytes = &http->fetched_bytes;
     reply->budget.node_bytes_max = pool_bytes < FETCH_NODE_BYTES_MAX ? pool_bytes : FETCH_NODE_BYTES_MAX;

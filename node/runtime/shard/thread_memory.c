@@ -13,10 +13,11 @@ void thread_memory_follow(struct node *n, struct memory_account *a)
     memory_account_set_watermark(a, atomic_load(&objects->watermark));
 }
 
-uint64_t thread_memory_pool_bytes(struct node *n, uint64_t held_bytes)
+uint64_t thread_memory_pool_bytes(struct node *n, uint64_t held_bytes, unsigned factor)
 {
     struct memory_account a = {0};
     thread_memory_follow(n, &a);
     if (!a.usable_bytes) return POOL_BYTES_MAX;
-    return u64_max((memory_account_free_bytes(&a, 0) + held_bytes) / 2, a.assured_bytes);
+    uint64_t bytes = (memory_account_free_bytes(&a, 0) + held_bytes) / (factor + 1) * factor;
+    return u64_max(bytes, a.assured_bytes);
 }
