@@ -69,7 +69,7 @@ LABELS = (
     ("warren_kafka_group_partition_.*", "vhost consumer_group topic partition"),
     ("warren_kafka_group_lag", "vhost consumer_group topic"),
     ("warren_kafka_group_.*", "vhost consumer_group"),
-    ("warren_link_.*", "kind vhost name upstream"),
+    ("warren_link_(?!cleanups).*", "kind vhost name upstream"),
     ("warren_memory_(refusals_total|owners_waiting)", "kind"),
     ("warren_socket_buffers_bytes", "direction"),
     ("warren_memory_top_connection_bytes", "vhost connection"),

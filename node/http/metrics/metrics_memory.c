@@ -41,8 +41,7 @@ static void put_limits(struct exposition *own, json_t *limits)
     const char *kind;
     json_t *kinds;
     json_t *bytes;
-    if (json_object_size(limits))
-        expose_head(own, "memory_limited_vhost_bytes", "gauge", "Memory of each kind of state that a vhost may not add to");
+    expose_head(own, "memory_limited_vhost_bytes", "gauge", "Memory of each kind of state that a vhost may not add to");
     json_object_foreach(limits, name, kinds) {
         json_t *vhost = json_string_nocheck(name);
         json_object_foreach(kinds, kind, bytes)
