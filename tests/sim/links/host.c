@@ -384,10 +384,11 @@ uint32_t shard_members(const struct shard *s, uint8_t nodes[static 64])
     return placement->node_count;
 }
 
+/* The runners know the nodes by their places in the world, which a new member ID does not change. */
 uint32_t shard_replicas(struct shard *s, uint32_t group, uint8_t nodes[static GROUP_MEMBERS_MAX])
 {
     const struct placed *placed = topology_placed(engine_topology(engine_of(s)), group);
-    for (uint32_t i = 0; i < placed->count; i++) nodes[i] = placed->nodes[i];
+    for (uint32_t i = 0; i < placed->count; i++) nodes[i] = world_node_of_member(s->node->sim->w, placed->nodes[i]);
     return placed->count;
 }
 
