@@ -15,6 +15,7 @@ from cluster_kit import try_force, wait_for_saved_cluster_id
 from cluster_node import Node
 from ctl_kit import on
 from disk_kit import contents_of
+from http_api import Api
 from queue_kit import check_holds, fill, group_of
 from recovery_kit import retired, set_aside
 from standby_kit import pair, two_sites
@@ -157,9 +158,22 @@ def test_a_group_that_was_not_forced(tmp_path: pathlib.Path, switches_over: bool
         fill(survivor, "temporary", [b"after the recovery"])
         on(survivor, "delete_queue", "temporary")
         kit.wait_for("the leader finds the queue", lambda: any("kept_without_name" in kit.read_log(node) for node in cluster.nodes))
-        kit.terminate(lost[0])
         names, = (lost[0].dir / "data" / "retired").glob("0-*")
-        assert bodies_in(export(tmp_path, lost[0].dir / "data" / "groups" / "1", "--names-from", names), "newer") == NEWER
+        assert "groups/1 (nameless): the cluster lacks some" in on(survivor, "recover")
+        assert Api(lost[0])("DELETE", f"/cluster/set-aside/{lost[0].name}?name=retired/{names.name}").status == 409
+        kit.wait_for("the alert", lambda: any(kit.metric(node, "warren_set_aside_last_copies") for node in cluster.nodes))
+        kit.terminate(lost[0])
+        on(lost[0], "set_aside", "export", "groups/1", tmp_path / "saved")
+        assert bodies_in((tmp_path / "saved").read_text(), "newer") == NEWER
+
+        def nameless():
+            return [entry["node"] for entry in survivor.get_json("/api/cluster/set-aside")["entries"] if entry["reason"] == "nameless"]
+
+        fill(survivor, "named", [b"stays"])
+        leader, = (node for node in cluster.nodes if [node.name] == kit.wait_for("the next leader's entry", nameless))
+        on(leader, "set_aside", "delete", "groups/1", "--discard-messages")
+        kit.wait_for("the entry to go", lambda: not nameless())
+        check_holds(survivor, "named", [b"stays"])
 
 
 def test_a_removed_majority_stops(tmp_path: pathlib.Path) -> None:

@@ -3,6 +3,7 @@
 import datetime
 import json
 import os
+import re
 import shlex
 import typing
 import urllib.parse
@@ -24,6 +25,7 @@ PATH = "/api/cluster/set-aside"
 COLUMNS = ("node", "name", "time", "reason", "history", "bytes", "messages", "cluster_lacks")
 VERDICTS = {"nothing": "the cluster has received all its messages", "definitions": "it has no messages that the cluster lacks",
             "messages": "the cluster lacks some of its messages", "unknown": "the cluster may lack some of its messages"}
+NAMELESS_ADVICE = "To export it, stop a node that has this Raft group and an entry retired/0-*, and run the export there."
 
 
 def of_cluster(api: Api) -> list[Json]:
@@ -46,6 +48,8 @@ def describe(entries: list[Json]) -> str:
     lines = ["This data was set aside:"]
     lines += [f"  {escape.line(entry['node'])}: {escape.line(entry['name'])} ({entry['reason']}): {VERDICTS[entry['cluster_lacks']]}"
               for entry in entries]
+    if any(entry["reason"] == "nameless" for entry in entries):
+        lines.append(f"A nameless entry has queues whose declarations were lost. {NAMELESS_ADVICE}")
     if any(map(may_have_last_copy, entries)):
         lines.append("To get messages back, run `warrenctl set_aside export NAME FILE` on that node, and then `warrenctl "
                      "import_messages FILE`.")
@@ -65,7 +69,7 @@ def _fetch(call: Call) -> Json:
                 raise
     data = recover_offline.examine(call)
     entries = [{**entry, **json.loads(run_warrend(["--examine-set-aside", entry["path"]]))} for entry in of_stopped_node(data)]
-    return {"node": data["name"], "entries": entries, "silent_nodes": 0, "is_stopped": True}
+    return {"node": data["name"], "entries": entries, "silent_nodes": 0, "is_stopped": True, "data_dir": data["data_dir"]}
 
 
 def _own_entry(found: Json, name: str) -> Json:
@@ -118,16 +122,32 @@ def _copy_replica(folder: str, options: list[str], file: typing.BinaryIO, gaps: 
     return messages
 
 
+def _nameless_entry(found: Json, name: str, names_from: str | None) -> Json:
+    """Returns the entry `groups/G` of a stopped node, which only the group's leader lists, and the folder with its names."""
+    metas = [entry["path"] for entry in found["entries"] if entry["name"].startswith("retired/0-")]
+    if not found.get("is_stopped") or not (names_from or metas):
+        raise Failure(f"{found['node']} cannot export {name} now. {NAMELESS_ADVICE}", DATA)
+    if not names_from and len(metas) > 1:
+        raise Failure(f"several folders could name the queues; add --names-from with one of {', '.join(metas)}", DATA)
+    folder = os.path.join(found["data_dir"], name)
+    return {"name": name, "path": folder, "names_from": names_from or metas[0],
+            "replicas": [{"folder": folder, "group": int(os.path.basename(name))}]}
+
+
 def _export(call: Call) -> Report:
-    entry, path = _own_entry(_fetch(call), call.words[1]), call.words[2]
-    _check_is_local(entry)
+    found, name, path = _fetch(call), call.words[1], call.words[2]
+    if re.fullmatch(r"groups/[1-9][0-9]*", name):
+        entry = _nameless_entry(found, name, call.option("names-from"))
+    else:
+        entry = {**_own_entry(found, name), "names_from": call.option("names-from")}
+        _check_is_local(entry)
     replicas = entry.get("replicas") or json.loads(run_warrend(["--examine-set-aside", entry["path"]]))["replicas"]
     with_messages = [replica for replica in replicas if replica.get("group") != 0]
     wanted = [replica for replica in with_messages if may_have_last_copy(replica)] or with_messages
     if not wanted:
         raise Failure(f"{entry['name']} has no messages", DATA)
     gaps = [f"{replica['folder']} cannot be read: {replica['problem']}" for replica in wanted if "group" not in replica]
-    options = ["--names-from", call.option("names-from")] if call.option("names-from") else []
+    options = ["--names-from", entry["names_from"]] if entry["names_from"] else []
     needed = [replica for replica in replicas if replica in wanted or replica.get("group") == 0]
     with new_file(path) as file:
         if any("problem" in replica and os.path.dirname(replica["folder"]) == f"{entry['path']}/groups" for replica in needed):
@@ -162,6 +182,8 @@ def _delete(call: Call) -> Report:
             raise
         raise Failure(f"{entry['name']} was not deleted: {refused.text}. Get the messages back with warrenctl set_aside export and "
                       "import_messages. Once you have them, --discard-messages overrides this check.") from None
+    if entry["reason"] == "nameless":
+        return Report(f"Deleted the nameless queues of {entry['name']}.", {"result": "ok", **entry})
     return Report(f"Deleted {entry['name']} on {entry['node']}, which had {size(entry.get('bytes', 0))}.", {"result": "ok", **entry})
 
 

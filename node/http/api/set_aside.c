@@ -8,6 +8,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/recovery/aside_catalogue.h"
+#include "node/runtime/recovery/aside_nameless.h"
 #include "node/runtime/recovery/survey.h"
 #include "router/json.h"
 
@@ -95,20 +96,42 @@ void api_set_aside_list(struct request *r, struct answer *a)
                              "entries", entries, "silent_nodes", json_number(members > replied ? members - replied : 0)));
 }
 
+static bool peers_have_nameless(struct http *h)
+{
+    bool found = false;
+    json_t *nodes = peers_ask(h->peers, SET_ASIDE_QUESTION);
+    for (size_t n = 0; n < json_array_size(nodes); n++)
+        for (size_t i = 0; i < json_array_size(json_array_get(nodes, n)); i++)
+            found |= aside_is_nameless(json_array_get(json_array_get(nodes, n), i));
+    json_decref(nodes);
+    return found;
+}
+
 /* Returns why the entry must stay, or NULL. */
-static const char *find_obstacle(const json_t *entries, const json_t *entry)
+static const char *find_obstacle(struct http *h, const json_t *entries, const json_t *entry)
 {
     if (aside_may_have_last_copy(entry)) return "it may have the last copy of some messages";
     if (slice_is(slice_json(json_object_get(entry, "cluster_lacks")), "nothing")) return NULL;
-    for (size_t i = 0; i < json_array_size(entries); i++)
-        if (aside_may_have_last_copy(json_array_get(entries, i)))
-            return "the export of another entry may need its names of queues";
-    return NULL;
+    bool is_needed = peers_have_nameless(h);
+    for (size_t i = 0; i < json_array_size(entries); i++) is_needed |= aside_may_have_last_copy(json_array_get(entries, i));
+    return is_needed ? "the export of another entry may need its names of queues" : NULL;
+}
+
+static void delete_entry(struct http *h, const json_t *entry, struct answer *a)
+{
+    struct err err;
+    if (aside_is_nameless(entry)) {
+        if (aside_nameless_delete(h->params.node, entry)) answer_empty(a, 204);
+        else answer_error(a, 503, "service_unavailable", "the leader of the Raft group is changing; try again");
+    } else if (aside_delete(entry, &err)) {
+        answer_error(a, 500, "internal_server_error", err.text);
+    } else {
+        answer_empty(a, 204);
+    }
 }
 
 void api_set_aside_delete(struct request *r, struct answer *a)
 {
-    struct err err;
     const char *name = request_query(r, "name");
     if (!slice_is(r->captures[0], node_settings(r->http->params.node)->name)) {
         answer_error(a, 409, "conflict", "a node deletes only its own entries; send the request to that node");
@@ -117,7 +140,7 @@ void api_set_aside_delete(struct request *r, struct answer *a)
     json_t *entries = set_aside_watch_entries(r->http->set_aside_watch);
     const json_t *entry = name ? aside_find(entries, name) : NULL;
     if (entry) set_aside_judge(r->http, entries);
-    const char *obstacle = entry && !request_flag(r, "discard_messages") ? find_obstacle(entries, entry) : NULL;
+    const char *obstacle = entry && !request_flag(r, "discard_messages") ? find_obstacle(r->http, entries, entry) : NULL;
     if (!entry) {
         answer_not_found(a);
     } else if (obstacle) {
@@ -125,8 +148,7 @@ void api_set_aside_delete(struct request *r, struct answer *a)
     } else {
         this_node_audit(r, "delete_set_aside name=\"%s\" cluster_lacks=%s", name,
                         json_string_value(json_object_get(entry, "cluster_lacks")));
-        if (aside_delete(entry, &err)) answer_error(a, 500, "internal_server_error", err.text);
-        else answer_empty(a, 204);
+        delete_entry(r->http, entry, a);
         set_aside_watch_wake(r->http->set_aside_watch);
     }
     json_decref(entries);

@@ -14,6 +14,7 @@
 #include "node/http/api/set_aside.h"
 #include "node/http/state/peers.h"
 #include "node/runtime/recovery/aside_catalogue.h"
+#include "node/runtime/recovery/aside_nameless.h"
 #include "replication/sys/wait.h"
 #include "router/json.h"
 
@@ -118,7 +119,10 @@ static void run_round(struct set_aside_watch *w)
         pthread_mutex_unlock(&w->lock);
         continues = next && examine(w, next);
     }
-    if (!atomic_load(&w->http->closing)) set_aside_judge(w->http, entries);
+    if (!atomic_load(&w->http->closing)) {
+        aside_nameless_append(w->http->params.node, entries);
+        set_aside_judge(w->http, entries);
+    }
     for (size_t i = 0; i < json_array_size(entries); i++) {
         counts.bytes += json_get_u64(json_array_get(entries, i), "bytes");
         counts.last_copies += aside_may_have_last_copy(json_array_get(entries, i));
@@ -195,6 +199,7 @@ json_t *set_aside_watch_entries(struct set_aside_watch *w)
     while (fill_in(w, entries) && !w->is_stopping && pthread_cond_timedwait(&w->changed, &w->lock, &until) != ETIMEDOUT)
         continue;
     pthread_mutex_unlock(&w->lock);
+    aside_nameless_append(w->http->params.node, entries);
     for (size_t i = 0; i < json_array_size(entries); i++) {
         json_put(json_array_get(entries, i), "node", json_slice(slice_str(settings->name)));
         json_object_del(json_array_get(entries, i), "version");

@@ -51,6 +51,11 @@ uint64_t host_update_in_sync(struct host *h);
 struct chunk_writer *host_system_writer(struct host *h); /* commands of the system, proposed with the next turn */
 void host_system_flush(struct host *h);                  /* proposes them now */
 
+/* reap.c: a queue whose declaration the meta group has lost is *nameless*, and keeps its messages. `h` is of a led queue group. */
+uint64_t host_nameless_messages(const struct host *h);
+/* Proposes to delete those queues with their messages. Returns false if the topology is not confirmed yet. */
+bool host_delete_nameless_queues(struct host *h);
+
 /* births.c: the topology has a new queue. Its leader makes it before whatever its ports say from here on. */
 void leaders_note_birth(struct broker *b, const struct queue_record *record);
 void leaders_look_for_births(struct broker *b); /* all of the topology may be new */

@@ -1,5 +1,6 @@
 /* Tidying up, by the leader of each group: ports of nodes that are gone, queues that the topology has no more, queues
  * that the topology has but whose declarer died before the group heard of it. Each command is safe to repeat. */
+#include "base/check.h"
 #include "node/queue/leader/discard.h"
 #include "node/queue/leader/leader_internal.h"
 #include "router/cluster_settings.h"
@@ -81,13 +82,39 @@ static void delete_if_gone(void *arg, uint64_t queue)
 }
 
 /* Nobody has deleted a queue whose declaration the meta group has lost, so its messages stay for an export. */
-static bool keeps_lost_queue(struct host *h, const struct queue_stat *stat)
+static uint64_t count_nameless_messages(const struct host *h, const struct queue_stat *stat)
 {
-    bool has_messages = stat->ready || stat->unacked || stat->delayed || stat->dead_letters_pending;
     const struct topology *t = h->broker->params.topology;
     const struct queue_record *record = topology_queue_by_id(t, stat->id);
-    if (!has_messages || (record && record->group == h->id)) return false;
-    if (!record && !skipped_ids_include(t, stat->id) && !site_has_lost_queue(topology_site(t), stat->id)) return false;
+    if (record && record->group == h->id) return 0;
+    if (!record && !skipped_ids_include(t, stat->id) && !site_has_lost_queue(topology_site(t), stat->id)) return 0;
+    return (uint64_t)stat->ready + stat->unacked + stat->delayed + stat->dead_letters_pending;
+}
+
+uint64_t host_nameless_messages(const struct host *h)
+{
+    uint64_t messages = 0;
+    struct queue_stat stat;
+    CHECK(h->leads);
+    if (!h->has_reported_lost_queue && !h->reconcile_wanted) return 0; /* delete_gone() has looked already. */
+    for (uint64_t cursor = 0; queue_machine_next(h->queues, &cursor, &stat);) messages += count_nameless_messages(h, &stat);
+    return messages;
+}
+
+bool host_delete_nameless_queues(struct host *h)
+{
+    struct reaping reaping = {h, false};
+    struct queue_stat stat;
+    CHECK(h->leads);
+    if (!settings_are_current(h)) return false;
+    for (uint64_t cursor = 0; queue_machine_next(h->queues, &cursor, &stat);)
+        if (count_nameless_messages(h, &stat)) delete_if_gone(&reaping, stat.id);
+    return true;
+}
+
+static bool keeps_lost_queue(struct host *h, const struct queue_stat *stat)
+{
+    if (!count_nameless_messages(h, stat)) return false;
     if (!h->has_reported_lost_queue)
         broker_note(h->broker, 1,
                     "queue kept_without_name group=%u action=\"the cluster has lost the declaration of a queue "

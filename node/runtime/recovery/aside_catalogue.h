@@ -2,6 +2,7 @@
  *
  * An entry is a folder with all that lies in it. Its name is its path from the data directory: `retired/G-TERM`, `damaged-N`,
  * `aside-N` or `../NAME.aside-N`. The folders themselves are the only record, so those of every release are listed.
+ * aside_nameless.h adds entries of another kind.
  *
  * Thread: any. The functions block, except for aside_judge(). All results are new references. */
 #ifndef WARREN_NODE_RUNTIME_RECOVERY_ASIDE_CATALOGUE_H

@@ -270,18 +270,14 @@ static void drain(struct reverts *r)
     }
 }
 
-/* The rest of the run expects an empty cluster. */
+/* The operator deletes these entries of the catalogue. The rest of the run expects an empty cluster, so it finds any that were not
+ * listed. */
 static void delete_nameless_queues(struct reverts *r)
 {
     for (uint32_t group = 1; !r->s->w->failed && group < r->s->w->placement.group_count; group++) {
         struct broker *leader = inspector_find_leader(r->s, group);
         struct host *h = leader ? host_of_led_group(leader, group) : NULL;
-        struct queue_stat stat;
-        for (uint64_t cursor = 0; h && queue_machine_next(host_queues(h), &cursor, &stat);) {
-            const struct queue_record *record = topology_queue_by_id(leader->params.topology, stat.id);
-            if (exception_if("queue-without-name", stat.ready && (!record || record->group != group)))
-                command_delete_encode(host_system_writer(h), stat.id, 0);
-        }
+        if (h && host_nameless_messages(h)) host_delete_nameless_queues(h);
     }
 }
 
