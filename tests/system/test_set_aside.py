@@ -48,6 +48,10 @@ def test_two_resets(tmp_path: pathlib.Path) -> None:
             kit.start(cluster, node)
         (node.dir / "data.aside-1").rename(node.dir / "data.aside-2" / "damaged-1")
         fill(node, "orders", [b"third"])
+        for empty in "damaged-3", "damaged-4":
+            (data / empty).mkdir()
+        set_aside(node, messages=1, nothing=2)
+        on(node, "set_aside", "prune")
         assert set_aside(node, messages=1)["messages"]["messages"] == 2
         on(node, "set_aside", "export", "../data.aside-2", tmp_path / "export")
         on(node, "import_messages", tmp_path / "export")

@@ -54,7 +54,7 @@ def describe(entries: list[Json]) -> str:
         lines.append("To get messages back, run `warrenctl set_aside export NAME FILE` on that node, and then `warrenctl "
                      "import_messages FILE`.")
     else:
-        lines.append("To free its space, run `warrenctl set_aside delete NAME` on that node.")
+        lines.append("To free its space, run `warrenctl set_aside delete NAME` or `warrenctl set_aside prune` on that node.")
     return "\n".join(lines)
 
 
@@ -187,21 +187,34 @@ def _delete(call: Call) -> Report:
     return Report(f"Deleted {entry['name']} on {entry['node']}, which had {size(entry.get('bytes', 0))}.", {"result": "ok", **entry})
 
 
+def _prune(call: Call) -> Report:
+    found = _fetch(call)
+    if found.get("is_stopped"):
+        raise Failure(f"{found['node']} is stopped, so the cluster cannot be asked whether it needs this data. Start the node")
+    names = [entry["name"] for entry in found["entries"] if entry["node"] == found["node"] and entry["cluster_lacks"] == "nothing"]
+    if call.option("dry-run"):
+        return Report(f"These would be deleted on {found['node']}: {', '.join(names) or 'none'}.", {"result": "ok", "names": names})
+    for name in names:
+        call.api.delete(f"{path_of('cluster', 'set-aside', found['node'])}?{urllib.parse.urlencode({'name': name})}")
+    return Report(f"Deleted on {found['node']}: {', '.join(names) or 'none'}.", {"result": "ok", "names": names})
+
+
 def _check(call: Call) -> None:
-    wanted = {"list": 1, "export": 3, "delete": 2}.get(call.words[0]) if call.words else 0
+    wanted = {"list": 1, "export": 3, "delete": 2, "prune": 1}.get(call.words[0]) if call.words else 0
     if wanted is None:
-        raise BadUsage(f"unknown action '{call.words[0]}'; use one of list, export, delete")
+        raise BadUsage(f"unknown action '{call.words[0]}'; use one of list, export, delete, prune")
     if len(call.words) != wanted:
         raise BadUsage("not enough arguments." if len(call.words) < wanted else "too many arguments.")
 
 
-@command("set_aside", "[list | export <name> <file> [--names-from <folder>] | delete <name> [--discard-messages]] [--offline]",
+@command("set_aside", "[list | export <name> <file> [--names-from <folder>] | delete <name> [--discard-messages] | prune] [--offline]",
          "Lists, exports or deletes the data that nodes have set aside in a recovery, a rejoin or a reset",
          "Cluster", OWN, words=(0, 3), switches={"discard-messages": bool, "names-from": str}, check=_check, explains=True,
          default_timeout=300.0,
          details=[("list", "show the entries of all running nodes. `cluster_lacks` is nothing, definitions, messages or unknown"),
                   ("export", "on the entry's machine, write the replicas of which the cluster may lack messages into a new file"),
                   ("delete", "delete an entry of the node, unless it may have the last copy of a message"),
+                  ("prune", "delete all entries of the node of which the cluster lacks nothing"),
                   ("--names-from <folder>", "take the names of the queues from this replica of Raft group 0"),
                   ("--discard-messages", "delete the entry even then"),
                   ("--offline", "read the entries of the stopped node on this machine. This is the default if it does not answer")],
@@ -209,5 +222,5 @@ def _check(call: Call) -> None:
                    ("set_aside delete retired/3-4259841", "free the space of a replica that the cluster does not need")])
 def set_aside(call: Call) -> Report | Rows:
     """Carries out the action, which is `list` by default."""
-    actions: dict[str, typing.Callable[[Call], Report | Rows]] = {"list": _list, "export": _export, "delete": _delete}
+    actions: dict[str, typing.Callable[[Call], Report | Rows]] = {"list": _list, "export": _export, "delete": _delete, "prune": _prune}
     return actions[call.words[0] if call.words else "list"](call)
