@@ -30,7 +30,8 @@ struct waiting_node *waiting_node_create(const struct node_settings *settings, e
 void waiting_node_destroy(struct waiting_node *w);
 /* Evaluates and clears the complete poll. Returns `is_chosen`. */
 bool waiting_node_decide(struct waiting_node *w);
-/* Makes the data of a chosen node that of a member again. After a failure or a crash, the node is still outdated. */
+/* Makes the data of a chosen node that of a member again. After a failure or a crash, the node is still outdated. It also is
+ * if the forced recovery is refused, which is logged, and returns 0. */
 int waiting_node_resume(struct waiting_node *w, struct err *err);
 
 #endif
