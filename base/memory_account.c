@@ -77,6 +77,11 @@ uint64_t memory_account_free_bytes(struct memory_account *a, uint64_t now_ms)
     return a->usable_bytes ? minus(a->usable_bytes, used_bytes(a, now_ms)) : MEMORY_UNLIMITED;
 }
 
+bool memory_account_fits(struct memory_account *a, uint64_t returned_bytes, uint64_t now_ms)
+{
+    return !a->usable_bytes || used_bytes(a, now_ms) < a->usable_bytes + returned_bytes;
+}
+
 bool memory_account_is_short(struct memory_account *a, uint64_t now_ms)
 {
     return a->usable_bytes && measure(a, now_ms) >= a->usable_bytes;

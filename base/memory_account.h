@@ -97,6 +97,8 @@ uint64_t memory_account_total(const struct memory_account *a, enum memory_use us
 
 /* Returns the memory that is free, or MEMORY_UNLIMITED. */
 uint64_t memory_account_free_bytes(struct memory_account *a, uint64_t now_ms);
+/* Returns true if some memory would be free after so many reserved bytes have been returned. */
+bool memory_account_fits(struct memory_account *a, uint64_t returned_bytes, uint64_t now_ms);
 /* Returns true if the resident memory has reached the reserve. */
 bool memory_account_is_short(struct memory_account *a, uint64_t now_ms);
 /* Returns the bytes below which a channel or a connection may grow, or MEMORY_UNLIMITED. */

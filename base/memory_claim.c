@@ -47,10 +47,15 @@ static uint64_t held_bytes(const struct memory_account *a, enum memory_use use)
     return a->held_bytes[use] + (use == USE_OUTPUT ? a->held_bytes[USE_UNREAD] : 0);
 }
 
+static bool uses_assured_part(const struct memory_claim *claim)
+{
+    return !claim->is_overdraft && !claim->is_slow;
+}
+
 static bool fits(struct memory_account *a, const struct memory_claim *claim, uint64_t bytes, uint64_t now_ms)
 {
     uint64_t more = bytes - claim->bytes;
-    if (claim->is_overdraft || held_bytes(a, claim->use) + more <= assured_bytes(a)) return true;
+    if (claim->is_overdraft || (!claim->is_slow && held_bytes(a, claim->use) + more <= assured_bytes(a))) return true;
     return more + (bytes / MEMORY_ALLOWANCE_FACTOR) <= free_bytes(a, now_ms);
 }
 
@@ -71,7 +76,7 @@ static bool take_overdraft(struct memory_account *a, struct memory_claim *claim,
     a->has_had_overdraft = false;
     if (now_ms < a->overdraft_at_ms && atomic_load(&totals->waiters[claim->use]) > a->waiters[claim->use]) return false;
     if (atomic_exchange(&totals->has_overdraft[claim->use], true)) return false;
-    memory_account_add(a, claim->use, -(int64_t)claim->bytes); /* It must not use up the part that is assured to others. */
+    if (uses_assured_part(claim)) memory_account_add(a, claim->use, -(int64_t)claim->bytes);
     claim->is_overdraft = true;
     return true;
 }
@@ -94,7 +99,7 @@ static void grant(struct memory_account *a, struct memory_claim *claim, uint64_t
 {
     uint64_t more = bytes - claim->bytes;
     if (!claim->bytes) list_init(&claim->link);
-    if (!claim->is_overdraft) memory_account_add(a, claim->use, (int64_t)more);
+    if (uses_assured_part(claim)) memory_account_add(a, claim->use, (int64_t)more);
     set_reserved(a, claim, claim->reserved_bytes + more);
     claim->bytes = bytes;
 }
@@ -152,14 +157,26 @@ void memory_claim_note_resident(struct memory_account *a, struct memory_claim *c
     set_reserved(a, claim, claim->bytes - u64_min(claim->bytes, bytes));
 }
 
-void memory_claim_shrink(struct memory_account *a, struct memory_claim *claim, uint64_t bytes)
+static void leave_shared_parts(struct memory_account *a, struct memory_claim *claim)
+{
+    if (claim->is_overdraft) atomic_store(&totals_of(a)->has_overdraft[claim->use], false);
+    if (uses_assured_part(claim)) memory_account_add(a, claim->use, -(int64_t)claim->bytes);
+    a->has_had_overdraft |= claim->is_overdraft;
+    a->serve_at_ms = 0;
+    claim->is_overdraft = false;
+}
+
+bool memory_claim_slow_down(struct memory_account *a, struct memory_claim *claim, uint64_t bytes, uint64_t now_ms)
 {
     CHECK(bytes);
     CHECK(!claim->wanted_bytes);
     uint64_t less = claim->bytes - u64_min(claim->bytes, bytes);
-    if (!claim->is_overdraft) memory_account_add(a, claim->use, -(int64_t)less);
+    if (!memory_account_fits(a, less, now_ms)) return false;
+    leave_shared_parts(a, claim);
     set_reserved(a, claim, claim->reserved_bytes - u64_min(claim->reserved_bytes, less));
     claim->bytes -= less;
+    claim->is_slow = true;
+    return true;
 }
 
 void memory_claim_release(struct memory_account *a, struct memory_claim *claim)
@@ -168,12 +185,9 @@ void memory_claim_release(struct memory_account *a, struct memory_claim *claim)
     if (!claim->bytes) return;
     list_remove(&claim->link); /* Its owner may not have been told of the grant yet. */
     set_reserved(a, claim, 0);
-    if (claim->is_overdraft) atomic_store(&totals_of(a)->has_overdraft[claim->use], false);
-    else memory_account_add(a, claim->use, -(int64_t)claim->bytes);
-    a->has_had_overdraft |= claim->is_overdraft;
-    a->serve_at_ms = 0;
+    leave_shared_parts(a, claim);
     claim->bytes = 0;
-    claim->is_overdraft = false;
+    claim->is_slow = false;
 }
 
 /* --- The list --- */

@@ -22,7 +22,7 @@ struct memory_claim {
     uint64_t wanted_bytes;   /* in all, while it waits; otherwise 0 */
     uint64_t since_ms;       /* the start of that wait */
     struct list link;
-    bool is_overdraft;
+    bool is_overdraft, is_slow;
 };
 
 /* Raises a claim that is not waiting to `bytes`. Returns false, and changes nothing, if it would have to wait. */
@@ -31,8 +31,9 @@ bool memory_claim_try(struct memory_account *a, struct memory_claim *claim, uint
 bool memory_claim_request(struct memory_account *a, struct memory_claim *claim, uint64_t bytes, uint64_t now_ms);
 /* Notes how much of the granted memory is in use, and therefore measured. */
 void memory_claim_note_resident(struct memory_account *a, struct memory_claim *claim, uint64_t bytes);
-/* Lowers a claim that is not waiting to `bytes`, which must not be 0. A claim that has no more stays as it is. */
-void memory_claim_shrink(struct memory_account *a, struct memory_claim *claim, uint64_t bytes);
+/* Makes a claim that is not waiting slow, and lowers it to `bytes`, which must not be 0. A slow claim lives on free memory
+ * alone, and leaves the assured part and the overdraft to others. Returns false, and changes nothing, if too little is free. */
+bool memory_claim_slow_down(struct memory_account *a, struct memory_claim *claim, uint64_t bytes, uint64_t now_ms);
 /* Gives back what the claim holds, and ends its wait. It may be repeated, and the claim may be used again. */
 void memory_claim_release(struct memory_account *a, struct memory_claim *claim);
 

@@ -225,14 +225,6 @@ static size_t arriving_bytes(const struct conn *conn)
     return conn->has_work ? conn->expected_bytes : u64_max(conn->expected_bytes, buffered_bytes(conn));
 }
 
-/* A slow message claims its copy only with its last step. */
-static size_t needed_bytes(const struct client_memory *m)
-{
-    const struct conn *conn = conn_of(m->session);
-    size_t next = conn_unfinished_bytes(conn) + NET_READ_SIZE;
-    return m->is_slow && next < arriving_bytes(conn) ? next : MESSAGE_COPIES * arriving_bytes(conn);
-}
-
 static bool has_claim(const struct client_memory *m)
 {
     return m->claim.bytes || m->claim.wanted_bytes;
@@ -269,11 +261,10 @@ static void report_wait(struct client_memory *m)
 
 static void release(struct client_memory *m)
 {
-    if (m->claim.bytes / MESSAGE_COPIES > KEPT_BYTES_MAX || step_bytes(m) < NET_READ_SIZE) {
+    if (m->claim.is_slow || m->claim.bytes / MESSAGE_COPIES > KEPT_BYTES_MAX || step_bytes(m) < NET_READ_SIZE) {
         conn_trim_input(conn_of(m->session));
         ports_trim_connection(m->broker);
     }
-    m->is_slow = false;
     memory_claim_release(account_of(m), &m->claim);
 }
 
@@ -284,6 +275,12 @@ static bool holds_message(const struct client_memory *m)
     if (m->interleaves && conn->expected_bytes > KEPT_BYTES_MAX && conn_unfinished_bytes(conn) > KEPT_BYTES_MAX) return true;
     if (!conn->expected_bytes && conn->has_work && buffered_bytes(conn) > step_bytes(m)) return true;
     return broker_connection_congested(m->broker) && broker_connection_uncommitted_bytes(m->broker) > step_bytes(m);
+}
+
+static void note_complete(struct client_memory *m)
+{
+    if (m->claim.is_slow) conn_trim_input(conn_of(m->session));
+    memory_claim_note_resident(account_of(m), &m->claim, m->claim.bytes / (m->claim.is_slow ? 1 : MESSAGE_COPIES));
 }
 
 /* Bounds what one connection can hold as the overdraft. */
@@ -323,26 +320,28 @@ static bool update_claim(struct client_memory *m)
     bool is_large = bytes > step_bytes(m);
     if (has_claim(m) && (conn->has_finished_message || !is_large)) {
         if (!m->claim.bytes || !holds_message(m)) release(m);
-        else if (!is_large) memory_claim_note_resident(account_of(m), &m->claim, m->claim.bytes / MESSAGE_COPIES);
+        else if (!is_large) note_complete(m);
     }
     if (!m->claim.bytes) conn->has_finished_message = false;
     if (!is_large || conn->hung_up || m->is_broken) return true;
     if (m->claim.wanted_bytes) return blocks_itself(conn);
     if (conn->has_finished_message && broker_connection_congested(m->broker)) return true; /* Flow control stops it. */
     client_memory_note_input(m, 0);
-    bool is_granted = memory_claim_request(account_of(m), &m->claim, needed_bytes(m), shard_now_ms(m->shard));
+    size_t needed = m->claim.is_slow && m->claim.bytes == bytes ? bytes : MESSAGE_COPIES * bytes;
+    bool is_granted = memory_claim_request(account_of(m), &m->claim, needed, shard_now_ms(m->shard));
     memory_claim_note_resident(account_of(m), &m->claim, conn_unfinished_bytes(conn));
     if (!is_granted) conn_trim_input(conn);
     return is_granted || blocks_itself(conn);
 }
 
-/* Otherwise a few slow uploads would make others wait for memory that nobody uses. */
+/* Otherwise a few slow uploads would make others wait for memory that nobody uses. Such a message keeps its own size, or
+ * half-read ones would fill the memory. Its input is freed as soon as it has been copied. */
 static void give_back_unused(struct client_memory *m)
 {
     const struct conn *conn = conn_of(m->session);
     if (!m->claim.bytes || m->claim.wanted_bytes || conn->has_finished_message || arriving_bytes(conn) <= step_bytes(m)) return;
-    m->is_slow = true;
-    memory_claim_shrink(account_of(m), &m->claim, needed_bytes(m));
+    bool is_announced = conn_unfinished_bytes(conn) + NET_READ_SIZE < arriving_bytes(conn); /* Otherwise its buffer is copied as it grows. */
+    memory_claim_slow_down(account_of(m), &m->claim, is_announced ? arriving_bytes(conn) : m->claim.bytes, shard_now_ms(m->shard));
 }
 
 bool client_memory_may_read(struct client_memory *m)

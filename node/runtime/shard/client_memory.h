@@ -34,7 +34,6 @@ struct client_memory {
     uint64_t reply_bytes;  /* of the output that its input has caused, and that is still in the node */
     uint64_t replies_from; /* the position up to which the output had left when they were counted */
     bool has_many_replies, has_logged_replies, has_logged_wait;
-    bool is_slow;     /* Its message was still arriving at the end of a second, so its claim grows step by step. */
     bool is_broken;   /* The owner sets it when the socket's last bytes must be read now or never. */
     bool interleaves; /* Several messages can arrive at once, and the session checks the size of each. */
 };

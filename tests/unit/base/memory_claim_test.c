@@ -102,6 +102,27 @@ static void shards_take_turns_with_the_overdraft(void **state)
     assert_int_equal(claims[1].bytes, 100 * MIB);
 }
 
+static void a_slow_claim_leaves_the_assured_part_to_others(void **state)
+{
+    (void)state;
+    struct memory_account a = {.resident_bytes = measure, .usable_bytes = 100, .assured_bytes = 20};
+    struct memory_claim slow = {.use = USE_INPUT};
+    struct memory_claim large = slow;
+    struct memory_claim fast = slow;
+    resident = 0;
+    assert_true(memory_claim_try(&a, &slow, 80, 0));
+    assert_true(memory_claim_slow_down(&a, &slow, 40, 0));
+    assert_int_equal(memory_account_free_bytes(&a, 0), 60);
+    assert_true(memory_claim_try(&a, &large, 200, 0)); /* the overdraft */
+    assert_false(memory_claim_slow_down(&a, &large, 100, 0));
+    assert_false(memory_claim_try(&a, &slow, 41, 0));
+    assert_true(memory_claim_try(&a, &fast, 20, 0));
+    memory_claim_release(&a, &slow);
+    memory_claim_release(&a, &large);
+    memory_claim_release(&a, &fast);
+    assert_int_equal(memory_account_total(&a, USE_INPUT) + memory_account_total(&a, USE_RESERVED), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -109,6 +130,7 @@ int main(void)
         cmocka_unit_test(a_full_node_serves_the_smallest_first_and_one_of_any_size),
         cmocka_unit_test(claims_that_grow_do_not_wait_for_each_other),
         cmocka_unit_test(smaller_claims_do_not_starve_a_large_one),
+        cmocka_unit_test(a_slow_claim_leaves_the_assured_part_to_others),
         cmocka_unit_test(shards_take_turns_with_the_overdraft),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
