@@ -56,6 +56,7 @@ static bool fits(struct memory_account *a, const struct memory_claim *claim, uin
 {
     uint64_t more = bytes - claim->bytes;
     if (claim->is_overdraft || (!claim->is_slow && held_bytes(a, claim->use) + more <= assured_bytes(a))) return true;
+    if (bytes <= a->owner_min_bytes && !a->simulated_room_bytes && !memory_account_is_short(a, now_ms)) return true;
     return more + (bytes / MEMORY_ALLOWANCE_FACTOR) <= free_bytes(a, now_ms);
 }
 

@@ -2,8 +2,9 @@
  * (docs/internals/decisions/0063-memory-account.md).
  *
  * A claim is granted if it is within the allowance that remains after it, or if its use holds less than the account's part
- * of half the reserve. One claim of each use may exceed both, so a message of any size gets through, and claims that grow
- * cannot deadlock. The others wait, smallest first.
+ * of half the reserve. One within the lowest allowance needs only a node that is not short of memory. One claim of each use
+ * may exceed all this, so a message of any size gets through, and claims that grow cannot deadlock. The others wait,
+ * smallest first.
  *
  * Thread: the account's. No function fails. */
 #ifndef WARREN_BASE_MEMORY_CLAIM_H

@@ -303,7 +303,8 @@ def test_publishers_to_a_failed_raft_group():
             stack.callback(client.abort)
             pool.submit(kit.publish, client, "lost", [bytes(400000)])
         kit.wait_for("the crowd waits", lambda: memory_top(node)["publishers_waiting"] > 100)
-        Amqp091(node).publish(bytes(MIB))
+        with kit.connected(node) as client:     # It waits until the crowd has been closed, at about 16 a second.
+            kit.publish(client, "target", [bytes(MIB)], timeout=3 * kit.PATIENCE)
         assert "holds=uncommitted" in kit.read_log(node)
         assert "alarm set" not in kit.read_log(node)
         kit.start(cluster, failing)
