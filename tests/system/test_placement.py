@@ -1,5 +1,6 @@
 """The planner with real nodes: growth under a skewed load, small disks, stalled moves, and removals that cannot finish."""
 
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -60,7 +61,7 @@ def four_nodes_and_a_small_disk():
 
 
 def test_a_removal_that_cannot_fit():
-    """A removal that cannot fit is refused, `placement` shows a forced one's moves, and it can be called off"""
+    """A removal that cannot fit is refused until there is room; one without the check shows its moves and can be called off"""
     with four_nodes_and_a_small_disk() as (cluster, tight):
         first, leaver = cluster.nodes[0], cluster.nodes[2]
         cluster.wait_settled(60)
@@ -74,15 +75,24 @@ def test_a_removal_that_cannot_fit():
         leave_room(cluster, tight, 4)
         kit.wait_for("the shortage is known", lambda: row_of(cluster, leaver)["leave_shortage"] > 4 * MIB)
         with pytest.raises(Problem, match="lack at least"):
-            first.change("POST", f"/api/cluster/members/{leaver.number}/leave")
+            first.change("POST", f"/api/cluster/members/{leaver.number}/leave?check_space=true")
+        assert "lack at least" in warrenctl(leaver, "leave_cluster", "--timeout", "2", expect=75)
+        assert leaver.get("/health/ready")[0] == 200
 
-        first.change("POST", f"/api/cluster/members/{leaver.number}/leave?force=true")
+        first.change("POST", f"/api/cluster/members/{leaver.number}/leave")     # As in version 1.1
         move = f"Raft group {group['group']}: move the replica from {leaver.name} to {tight.name} ("
         kit.wait_for("the move is listed", lambda: move in ctl_output(first, "placement", "plan"), interval=0.5)
         kit.wait_for("the node is out of service", lambda: leaver.get("/health/ready")[0] == 503)
         warrenctl(leaver, "leave_cluster", "--cancel")
         kit.wait_for("the node serves again", lambda: leaver.get("/health/ready")[0] == 200)
-        check_received(leaver, "q0", bodies)
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            kit.wait_for("the shortage is known again", lambda: row_of(cluster, leaver)["leave_shortage"] > 4 * MIB)
+            removal = pool.submit(warrenctl, leaver, "leave_cluster", "--timeout", str(kit.seconds(60)))
+            assert not concurrent.futures.wait([removal], timeout=2).done
+            check_received(leaver, "q0", bodies)
+            leave_room(cluster, tight, 64)
+            assert "has left" in removal.result()
 
 
 @pytest.mark.long

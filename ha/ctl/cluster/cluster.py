@@ -1,10 +1,11 @@
 """The cluster: who is in it, joining and leaving."""
 
 import time
+from http import HTTPStatus
 
-from ..cli.call import POLL_INTERVAL
+from ..cli.call import POLL_INTERVAL, Call
 from ..cli.formatters import Message, Report
-from ..cli.outcome import Failure, Refused, Unreachable
+from ..cli.outcome import TEMPORARY, Failure, Refused, TimedOut, Unreachable
 from ..cli.progress import Progress
 from ..client import facts, one_node
 from ..client.api import path_of
@@ -200,6 +201,20 @@ def ask_witnesses(call, witnesses, number):
                   "warrenctl cluster_status on another node no longer lists it. If it is listed, start it again")
 
 
+def begin_removal(call: Call, number: int) -> None:
+    """A removal that cannot fit does not begin. It is tried until the timeout, because consumers or a new node may make room."""
+    path = path_of("cluster", "members", number, "leave") + ("" if call.option("force") else "?check_space=true")
+    try:
+        call.api.post(path)
+    except Refused as refusal:
+        if refusal.status != HTTPStatus.INSUFFICIENT_STORAGE:
+            raise
+        try:
+            call.wait(lambda: (True, call.api.post(path)), Progress("waiting for disk space", call.quiet))
+        except TimedOut as timeout:
+            raise Failure(timeout.waiting_for, TEMPORARY) from None
+
+
 @command("forget_cluster_node", "[--offline] [--force] <existing_cluster_member_node>",
          "Removes a failed node from the cluster and rebuilds its replicas on other nodes",
          SECTION, words=(1, 1), switches={"all-in-khepri": bool, "force": bool}, default_timeout=MOVE_TIMEOUT,
@@ -211,7 +226,7 @@ def forget_cluster_node(call):
     number = number_of(call, call.words[0])
     path = path_of("cluster", "members", number)
     if has_stopped_app(call, number):
-        call.api.post(f"{path}/leave" + ("?force=true" if call.option("force") else ""))
+        begin_removal(call, number)
         call.wait(lambda: has_left(call.api, number), Progress("waiting for the replicas to move", call.quiet))
         return
     try:
@@ -232,13 +247,12 @@ def forget_cluster_node(call):
 def leave_cluster(call):
     """The node stops by itself soon after it has left, so the confirmation may have to come from another member."""
     number, name = number_of(call, call.node), call.node
-    path = path_of("cluster", "members", number, "leave")
     if call.option("cancel"):
-        call.api.delete(path)
+        call.api.delete(path_of("cluster", "members", number, "leave"))
         return Message(f"Node {name} stays in the cluster", "message")
     own = call.api.find("/api/this-node") or {}
     witnesses = witnesses_of(call, number)
-    call.api.post(path + ("?force=true" if call.option("force") else ""))
+    begin_removal(call, number)
     if (own.get("name"), own.get("state")) == (name, "suspended"):
         from ..node.service import stop_when_removed      # That module imports this one.
         stop_when_removed(call)

@@ -7,7 +7,6 @@
 #include "config/config.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/api/placement.h"
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/shard/redundancy.h"
@@ -100,8 +99,6 @@ static void leave_and_reset(struct request *r, const struct standing *standing, 
     struct node_change_result result;
     struct err err;
     const char *obstacle = standing->leaving ? NULL : why_not_leave(n, standing);
-    char reason[TOPOLOGY_TEXT_MAX];
-    if (!obstacle && placement_forbids_leaving(r->http, node_settings(n)->node, reason, sizeof reason)) obstacle = reason;
     if (!obstacle && !standing->leaving && node_change(n, &leave, &result)) obstacle = result.text;
     if (obstacle) {
         not_now(a, obstacle);
