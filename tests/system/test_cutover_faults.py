@@ -390,7 +390,7 @@ def consume_plainly(side, name):
 def test_speed(version):
     """The backlog moves at four fifths of the rate at which RabbitMQ delivers it to plain consumers, or faster"""
     names = [f"speed-{number}" for number in range(SPEED_QUEUES)]
-    # RabbitMQ gets cores of its own, as on its own server. Otherwise the CPU time that Warren uses would slow it down.
+    # The brokers get separate cores, as on separate servers. Otherwise the CPU time that Warren uses would slow RabbitMQ down.
     cores = host.cores()
     half = (len(cores) + 1) // 2
     host.confine([], cores[:half])

@@ -74,7 +74,7 @@ def cost_of_a_turn(folder: pathlib.Path, groups: int) -> int:
 @pytest.mark.limit(600)
 @pytest.mark.alone
 def test_a_turn_visits_no_idle_group(tmp_path: pathlib.Path) -> None:
-    """A turn of the loop costs the same with one Raft group and with many idle ones"""
+    """A turn of the loop costs the same with one Raft group and with many idle ones, apart from the periodic count of unacked messages"""
     if not shutil.which("valgrind") or kit.is_sanitized():
         raise kit.Skip("this needs valgrind, and a program without sanitizers")
     few, many = (cost_of_a_turn(tmp_path, groups) for groups in (1, IDLE_GROUPS))

@@ -103,7 +103,7 @@ def await_online_synchronized_mirror(call):
     return await_online_quorum_plus_one(call)
 
 
-@command("post_upgrade", "", "Runs post-upgrade tasks: rebalances queue leaders", SECTION, (UPGRADE,),
+@command("post_upgrade", "", "Runs post-upgrade tasks: rebalances queue leaders and busy queues", SECTION, (UPGRADE,),
          banner=lambda call: "Executing post upgrade tasks...\nRebalancing queue masters...")
 def post_upgrade(call):
     return rebalance(call)

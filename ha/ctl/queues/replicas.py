@@ -70,8 +70,9 @@ def check_type(call):
          "Re-balances leaders of replicated queues across up-and-running cluster nodes", "Cluster", (QUEUES,),
          words=(1, 1),
          switches=PATTERNS, check=check_type,
-         details=[("<type>", "has no effect: queues of different types share Raft groups, so all leaders are rebalanced"),
-                  ("--vhost-pattern, --queue-pattern", "select the queues that the result counts, not the leaders that move")],
+         details=[("<type>", "has no effect: queues of different types share Raft groups, so all leaders are rebalanced, and busy queues "
+                             "that share a group are separated"),
+                  ("--vhost-pattern, --queue-pattern", "select the queues that the result counts, not what moves")],
          banner=lambda call: (f"Re-balancing leaders of {call.words[0] if call.words[0] == 'all' else call.words[0]} "
                               f"queues..."),
          examples=[("rebalance all", "rebalance leaders after a rolling restart; the cluster also does this automatically")])

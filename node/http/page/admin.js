@@ -271,7 +271,7 @@ async function cluster(context) {
                 return "Cluster renamed.";
             },
         ),
-        context.may.administer && button("Rebalance queue leaders", () => call("POST", "rebalance/queues", {})),
+        context.may.administer && button("Rebalance leaders and queues", () => call("POST", "rebalance/queues", {})),
         h("h2", {}, "Feature flags"),
         table(flags, [
             {title: "Name", cell: f => f.name},
