@@ -1,4 +1,5 @@
 /* Contents of messages as bytes; chunks: runs of commands with consecutive numbers. */
+#include "base/mem.h"
 #include "node/queue/machine/chunk_tail.h"
 #include "node/queue/machine/command.h"
 
@@ -137,11 +138,25 @@ static void finish_header(struct chunk_writer *w, uint32_t size, uint64_t receiv
     buf_set_le64(&w->bytes, 28, received);
 }
 
+/* Leaves the buffer's content undefined. The memory of a large buffer returns to the system while it is being copied,
+ * because a publisher has claimed memory only for its input and for one copy. */
+static struct blob *move_to_blob(struct buf *bytes)
+{
+    struct blob *blob = blob_create(bytes->size);
+    size_t at = 0;
+    for (; bytes->size - at > MEM_MAPPED_FROM; at += MEM_MAPPED_FROM) {
+        memcpy(blob->data + at, bytes->data + at, MEM_MAPPED_FROM);
+        mem_discard(bytes->data + at, MEM_MAPPED_FROM);
+    }
+    memcpy(blob->data + at, bytes->data + at, bytes->size - at);
+    return blob;
+}
+
 struct blob *chunk_writer_finish(struct chunk_writer *w, uint64_t received)
 {
     CHECK(w->bytes.size >= CHUNK_HEADER_SIZE && w->bytes.size <= UINT32_MAX);
     finish_header(w, (uint32_t)w->bytes.size, received);
-    struct blob *blob = blob_copy(w->bytes.data, w->bytes.size);
+    struct blob *blob = move_to_blob(&w->bytes);
     enum { KEPT_BYTES_MAX = 2 << 20 }; /* A large message for many groups passes through the writer of each. */
     if (w->bytes.size > KEPT_BYTES_MAX) buf_close(&w->bytes);
     buf_clear(&w->bytes);

@@ -420,6 +420,23 @@ static void a_topology_command_is_carried_as_it_is(void **state)
     done(&r);
 }
 
+/* Such a chunk is copied in pieces, each of which is then discarded. */
+static void a_large_chunk_keeps_every_byte(void **state)
+{
+    (void)state;
+    enum { SIZE = (2 * MEM_MAPPED_FROM) + 5 };
+    struct chunk_writer w;
+    uint8_t *payload = mem_alloc(SIZE);
+    for (size_t i = 0; i < SIZE; i++) payload[i] = (uint8_t)(1 + (i % 251));
+    begin(&w);
+    chunk_writer_begin_command(&w, 0, COMMAND_RECEIPT, SIZE);
+    buf_put(&w.bytes, payload, SIZE);
+    struct written r = finish(&w);
+    assert_true(slice_equal(r.command.payload, slice_of(payload, SIZE)));
+    done(&r);
+    mem_free(payload);
+}
+
 static void commands_of_a_chunk_count_on_from_the_previous_number(void **state)
 {
     (void)state;
@@ -526,6 +543,7 @@ int main(void)
         cmocka_unit_test(a_configure_with_an_unknown_overflow_or_queue_zero_is_refused),
         cmocka_unit_test(the_systems_commands_are_read_back),
         cmocka_unit_test(a_topology_command_is_carried_as_it_is),
+        cmocka_unit_test(a_large_chunk_keeps_every_byte),
         cmocka_unit_test(commands_of_a_chunk_count_on_from_the_previous_number),
         cmocka_unit_test(commands_of_a_sparse_chunk_bring_their_own_numbers),
         cmocka_unit_test(a_chunk_that_is_not_whole_is_refused),
