@@ -41,9 +41,10 @@ uint64_t memory_claims_room_bytes(struct memory_account *a, uint64_t now_ms)
     return u64_min(u64_max(free_bytes(a, now_ms) / account_count(a), assured_bytes(a)), ROOM_BYTES_MAX);
 }
 
-/* Unread bodies are what remains of claims for output. */
+/* Uncommitted publishes are what remains of claims for input, and unread bodies of those for output. */
 static uint64_t held_bytes(const struct memory_account *a, enum memory_use use)
 {
+    if (use == USE_INPUT) return a->held_bytes[use] + a->uncommitted_bytes;
     return a->held_bytes[use] + (use == USE_OUTPUT ? a->held_bytes[USE_UNREAD] : 0);
 }
 

@@ -292,7 +292,7 @@ def test_waiting_publisher_is_told():
 
 @pytest.mark.parametrize("count, size, is_damaged", [
     (9, 16 * MIB, False),
-    pytest.param(400, 400000, False, marks=pytest.mark.long), pytest.param(9, 16 * MIB, True, marks=pytest.mark.long)])
+    pytest.param(600, 400000, False, marks=pytest.mark.long), pytest.param(9, 16 * MIB, True, marks=pytest.mark.long)])
 def test_publishers_to_a_failed_raft_group(count, size, is_damaged):
     """They exceed the memory and leave without confirms. Another publisher passes them, and a damaged file affects nobody else"""
     if kit.is_sanitized():

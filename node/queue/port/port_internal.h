@@ -40,6 +40,7 @@ struct sent_chunk {
     uint64_t disk_cost;
     uint64_t turn_bytes; /* that it counts in struct fanout; 0 if it takes no turn */
     uint32_t size;       /* port_sent_add() sets it. */
+    uint32_t charged_bytes; /* by stranded_charge() */
     struct stranded_chunk *stranded;
 };
 

@@ -38,6 +38,7 @@ void port_sent_add(struct port *p, struct sent_chunk chunk)
     if (p->sent_count == p->sent_capacity) grow(p);
     if (!p->sent_count) reach_waits(p->broker, p->group);
     chunk.size = chunk.blob->size;
+    stranded_charge(p, &chunk);
     *port_sent_at(p, p->sent_count++) = chunk;
     port_count_bytes(p, chunk.size);
 }
@@ -50,6 +51,7 @@ static uint32_t remove_first(struct port *p)
     p->sent_count--;
     admission_release(p, chunk);
     port_count_bytes(p, -(int64_t)chunk->size);
+    stranded_end_charge(p, chunk);
     if (chunk->stranded) stranded_release(chunk);
     blob_unref(chunk->blob);
     return chunk->size;

@@ -13,15 +13,26 @@ struct stranded_chunk {
     struct port *port;
     struct output_account account;
     struct output_hold hold;
+    uint32_t charged_bytes; /* It takes over the chunk's charge. */
     bool is_filed;
     bool has_closed_connection; /* after its loss */
 };
+
+static void end_charge(struct port *p, uint32_t *charged_bytes)
+{
+    struct memory_account *account = memory_account_of(p->broker);
+    CHECK(account->uncommitted_bytes >= *charged_bytes);
+    account->uncommitted_bytes -= *charged_bytes;
+    *charged_bytes = 0;
+}
 
 static void strand(struct port *p, struct sent_chunk *chunk)
 {
     struct stranded_chunk *s = chunk->stranded = mem_alloc(sizeof *s);
     *s = (struct stranded_chunk){.port = p, .account.pool = read_budget_pool(p->broker)};
     s->hold = output_hold_create(&s->account, slice_of(chunk->blob->data, chunk->size), chunk->blob);
+    s->charged_bytes = chunk->charged_bytes;
+    chunk->charged_bytes = 0;
     list_append(&p->broker->ports->stranded, &s->link);
     p->broker->ports->stranded_pool_bytes += chunk->size;
     blob_unref(chunk->blob);
@@ -33,6 +44,7 @@ void stranded_release(struct sent_chunk *chunk)
     struct stranded_chunk *s = chunk->stranded;
     if (s->is_filed) s->port->filed_bytes -= chunk->size;
     else s->port->broker->ports->stranded_pool_bytes -= chunk->size;
+    end_charge(s->port, &s->charged_bytes);
     output_hold_release(&s->hold);
     list_remove(&s->link);
     mem_free(s);
@@ -63,12 +75,28 @@ bool stranded_is_lost(const struct sent_chunk *chunk)
 
 /* A smaller chunk is not worth a file. With its copy, it is within the lowest allowance. The node's own ports keep their
  * chunks, because no client would repeat what they lose. */
-static void strand_large_chunks(struct port *p)
+static bool may_strand(const struct port *p, const struct sent_chunk *chunk)
 {
     bool is_of_client = p->channel || (p->kind == PORT_OF_CHANNEL && p->closing && !p->close_written);
-    for (size_t i = 0; is_of_client && i < p->sent_count; i++) {
+    return is_of_client && chunk->size > memory_account_of(p->broker)->owner_min_bytes / 2;
+}
+
+void stranded_charge(struct port *p, struct sent_chunk *chunk)
+{
+    chunk->charged_bytes = may_strand(p, chunk) ? chunk->size : 0;
+    memory_account_of(p->broker)->uncommitted_bytes += chunk->charged_bytes;
+}
+
+void stranded_end_charge(struct port *p, struct sent_chunk *chunk)
+{
+    end_charge(p, &chunk->charged_bytes);
+}
+
+static void strand_large_chunks(struct port *p)
+{
+    for (size_t i = 0; i < p->sent_count; i++) {
         struct sent_chunk *chunk = port_sent_at(p, i);
-        if (chunk->blob && chunk->size > memory_account_of(p->broker)->owner_min_bytes / 2) strand(p, chunk);
+        if (chunk->blob && may_strand(p, chunk)) strand(p, chunk);
     }
 }
 
@@ -117,6 +145,7 @@ void stranded_tick(struct broker *b)
         struct stranded_chunk *s = LIST_ITEM(link, struct stranded_chunk, link);
         if (s->is_filed || !s->account.file_holds) continue;
         s->is_filed = true;
+        end_charge(s->port, &s->charged_bytes);
         s->port->filed_bytes += s->hold.size;
         ports->stranded_pool_bytes -= s->hold.size;
     }

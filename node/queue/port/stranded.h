@@ -8,7 +8,14 @@
 #include <stdbool.h>
 
 struct broker;
+struct port;
 struct sent_chunk;
+
+/* Counts a new chunk as input in the memory account if it could move to a file. A crowd of publishers then waits for
+ * memory, even if each of them sends one message and leaves. */
+void stranded_charge(struct port *p, struct sent_chunk *chunk);
+/* It may be repeated. */
+void stranded_end_charge(struct port *p, struct sent_chunk *chunk);
 
 /* Call it at each tick. If a file was unreadable, it closes that chunk's connection, and drops the commands that its
  * channel has sent to the same Raft group since. None of them has been confirmed. */
