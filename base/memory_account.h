@@ -77,7 +77,7 @@ struct memory_account {
     uint64_t simulated_room_bytes; /* If a simulation sets it, the claims of each use get this much and no free memory. */
     struct list waiting;           /* smallest first; it is valid only while `waiter_count` is not 0 */
     unsigned waiters[CLAIMED_USES], waiter_count;
-    uint64_t uncommitted_bytes; /* Large publishes that are neither committed nor in files. They count as USE_INPUT. */
+    uint64_t uncommitted_bytes; /* Publishes that count as USE_INPUT until they are committed or in files. */
     uint64_t unmeasured_bytes; /* that have stopped being reserved since the measurement, and may be resident */
     uint64_t serve_at_ms, overdraft_at_ms;
     bool has_had_overdraft;

@@ -61,12 +61,13 @@ static bool fits(struct memory_account *a, const struct memory_claim *claim, uin
 }
 
 /* Smaller claims can keep a use above its assured part for ever, so a claim that has waited for the timeout needs only a
- * node that is not short of memory. */
+ * node that is not short of memory. Uncommitted publishes may never end, so they alone do not stop it even then. */
 static bool deserves_overdraft(struct memory_account *a, const struct memory_claim *claim, uint64_t now_ms)
 {
     if (claim->bytes || held_bytes(a, claim->use) < assured_bytes(a)) return true;
-    return claim->wanted_bytes && now_ms >= claim->since_ms + MEMORY_TIMEOUT_MS && !a->simulated_room_bytes &&
-           !memory_account_is_short(a, now_ms);
+    if (!claim->wanted_bytes || now_ms < claim->since_ms + MEMORY_TIMEOUT_MS) return false;
+    if (claim->use == USE_INPUT && a->held_bytes[USE_INPUT] < assured_bytes(a)) return true;
+    return !a->simulated_room_bytes && !memory_account_is_short(a, now_ms);
 }
 
 /* The account that had the overdraft last would always be the first to see it free, so it gives the others time to poll. */

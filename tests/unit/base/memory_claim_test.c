@@ -54,6 +54,19 @@ static void uncommitted_publishes_use_up_the_assured_input(void **state)
     assert_int_equal(input.bytes, MIB);
 }
 
+static void uncommitted_publishes_delay_a_claim_only_until_the_timeout(void **state)
+{
+    (void)state;
+    struct memory_account a = account_with(0);
+    struct memory_claim input = {0};
+    a.uncommitted_bytes = ASSURED_MIB * MIB;
+    assert_false(memory_claim_request(&a, &input, MIB, 0));
+    memory_claims_serve(&a, MEMORY_TIMEOUT_MS - LATER_MS);
+    assert_int_equal(input.bytes, 0);
+    memory_claims_serve(&a, MEMORY_TIMEOUT_MS);
+    assert_int_equal(input.bytes, MIB);
+}
+
 static void a_full_node_serves_the_smallest_first_and_one_of_any_size(void **state)
 {
     (void)state;
@@ -148,6 +161,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_claim_leaves_room_for_smaller_ones),
         cmocka_unit_test(uncommitted_publishes_use_up_the_assured_input),
+        cmocka_unit_test(uncommitted_publishes_delay_a_claim_only_until_the_timeout),
         cmocka_unit_test(a_full_node_serves_the_smallest_first_and_one_of_any_size),
         cmocka_unit_test(claims_that_grow_do_not_wait_for_each_other),
         cmocka_unit_test(smaller_claims_do_not_starve_a_large_one),
