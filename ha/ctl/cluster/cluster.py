@@ -5,7 +5,7 @@ from http import HTTPStatus
 
 from ..cli.call import POLL_INTERVAL, Call
 from ..cli.formatters import Message, Report
-from ..cli.outcome import TEMPORARY, Failure, Refused, TimedOut, Unreachable
+from ..cli.outcome import TEMPORARY, Failure, Refused, Unreachable
 from ..cli.progress import Progress
 from ..client import facts, one_node
 from ..client.api import path_of
@@ -204,15 +204,21 @@ def ask_witnesses(call, witnesses, number):
 def begin_removal(call: Call, number: int) -> None:
     """A removal that cannot fit does not begin. It is tried until the timeout, because consumers or a new node may make room."""
     path = path_of("cluster", "members", number, "leave") + ("" if call.option("force") else "?check_space=true")
+    progress, end = Progress("waiting for disk space", call.quiet), time.monotonic() + call.timeout
     try:
-        call.api.post(path)
-    except Refused as refusal:
-        if refusal.status != HTTPStatus.INSUFFICIENT_STORAGE:
-            raise
-        try:
-            call.wait(lambda: (True, call.api.post(path)), Progress("waiting for disk space", call.quiet))
-        except TimedOut as timeout:
-            raise Failure(timeout.waiting_for, TEMPORARY) from None
+        while True:
+            try:
+                call.api.post(path)
+                return
+            except Refused as refusal:
+                if refusal.status != HTTPStatus.INSUFFICIENT_STORAGE:
+                    raise
+                if time.monotonic() >= end:
+                    raise Failure(refusal.text, TEMPORARY) from None
+                progress.show(refusal.text)
+            time.sleep(POLL_INTERVAL)
+    finally:
+        progress.end()
 
 
 @command("forget_cluster_node", "[--offline] [--force] <existing_cluster_member_node>",
