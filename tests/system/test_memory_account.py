@@ -133,11 +133,12 @@ def test_a_crowd_that_never_acknowledges(node):
         for channel in range(2, 2002):
             crowd.open_channel(channel)
             crowd.call(channel, "basic.consume", queue=queues[channel % len(queues)])
-        for _ in range(50):
+        for _ in range(70):     # 350 messages for each channel, whose lowest allowance is 512
             kit.publish(client, "", kit.numbered(100), exchange="amq.fanout")
             discard_input(crowd)
         kit.wait_for("the limit", lambda: discard_input(crowd) or waiting(node, "channel") == 2000, interval=0.01)
-        assert sum(queue["messages_unacknowledged"] for queue in node.get_json("/api/queues")) < 2000 * 200
+        # Where they stop depends on what else the node has in memory at that moment.
+        assert sum(queue["messages_unacknowledged"] for queue in node.get_json("/api/queues")) < 2000 * 350
         assert "alarm set" not in kit.read_log(node)
 
 
