@@ -20,6 +20,7 @@ struct stranded_chunk {
 
 static void end_charge(struct port *p, uint32_t *charged_bytes)
 {
+    if (!*charged_bytes) return;
     struct memory_account *account = memory_account_of(p->broker);
     CHECK(account->uncommitted_bytes >= *charged_bytes);
     account->uncommitted_bytes -= *charged_bytes;
@@ -84,7 +85,7 @@ static bool may_strand(const struct port *p, const struct sent_chunk *chunk)
 void stranded_charge(struct port *p, struct sent_chunk *chunk)
 {
     chunk->charged_bytes = may_strand(p, chunk) ? chunk->size : 0;
-    memory_account_of(p->broker)->uncommitted_bytes += chunk->charged_bytes;
+    if (chunk->charged_bytes) memory_account_of(p->broker)->uncommitted_bytes += chunk->charged_bytes;
 }
 
 void stranded_end_charge(struct port *p, struct sent_chunk *chunk)
