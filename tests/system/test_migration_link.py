@@ -115,7 +115,10 @@ def requests_get_replies(both):
 
 
 def replies_come_through_an_exchange(both):
-    """The first request is sent at once, before any listing has the reply queue's binding."""
+    """The first request is sent at once, before any listing has the reply queue's binding.
+
+    It waits only 4 s for a listing, so no other check may keep RabbitMQ busy meanwhile.
+    """
     for number, (caller, server) in enumerate(directions(both)):
         declare(both, f"questions-{number}")
         with caller.connected() as calling, server.connected() as serving:
@@ -791,7 +794,7 @@ def everyday(version, **definition):
         send(both.warren, "earlier", [b"from before the link"])
         set_link(both, **definition)
         checks = (messages_follow_consumers, routed_messages_keep_their_origin, polling_workers_get_their_messages, requests_get_replies,
-                  replies_come_through_an_exchange, a_reply_follows_its_caller, an_only_destination_keeps_the_exchange,
+                  a_reply_follows_its_caller, an_only_destination_keeps_the_exchange,
                   subscribers_get_events, new_bindings_count_where_the_queue_is_read, stuck_consumers_make_no_circle,
                   a_full_queue_holds_up_no_other, a_stalled_subscriber_drops_its_oldest_messages, a_ttl_of_zero_loses_nothing,
                   delayed_messages_stay, a_queue_declared_on_rabbitmq_lives, a_queue_declared_in_warren_lives,
@@ -806,6 +809,7 @@ def everyday(version, **definition):
             future.result()
         assert ready(both.warren, "earlier") == 1
         assert len([one for one in both.rabbit.api.get("/api/connections") if "migration" in str(one.get("client_properties"))]) <= 4
+        replies_come_through_an_exchange(both)
         an_application_moves_in_a_moment(both)
         an_auto_delete_queue_moves_by_a_rolling_deployment(both)
         a_pause_loses_nothing(both)

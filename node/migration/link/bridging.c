@@ -27,7 +27,9 @@ void migration_request_check(struct migration *m, uint64_t now_ms)
 
 bool migration_needs_listing(const struct migration *m)
 {
-    return m->check.listed_index < m->check.asked_index && !m->listing_error[0] && can_bind_on_rabbitmq(m);
+    bool is_awaited = m->check.listed_index < m->check.asked_index ||
+                      m->catalog.listings[MIGRATION_RABBITMQ].began_ms < m->listing_wanted_ms;
+    return is_awaited && !m->listing_error[0] && can_bind_on_rabbitmq(m);
 }
 
 void migration_expect_listing(struct migration *m)

@@ -72,7 +72,7 @@ void migration_report_lingering(struct migration *m, struct slice queue, bool is
 bool migration_wants_connections(const struct migration *m);
 /* Clients wait for a listing of RabbitMQ that begins after Warren's last one. */
 void migration_request_check(struct migration *m, uint64_t now_ms);
-/* Returns true while that listing is missing, unless the last one has failed. */
+/* Returns true while clients or messages wait for a listing of RabbitMQ, unless the last one has failed. */
 bool migration_needs_listing(const struct migration *m);
 /* Call it before the first request of a listing of RabbitMQ. */
 void migration_expect_listing(struct migration *m);

@@ -59,6 +59,7 @@ struct migration {
     struct catalog catalog;
     struct binding_progress progress;
     struct binding_check check;
+    uint64_t listing_wanted_ms; /* A message waits for a listing of RabbitMQ that begins at this time or later. */
     struct history history;
     struct known_queue outbox; /* It is not in the catalog. Its proxy in Warren is the queue of outbox.c. */
     uint64_t binding_index; /* topology_binding_index() at Warren's last listing */

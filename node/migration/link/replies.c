@@ -39,7 +39,7 @@ static bool knows_bindings(const struct queue_side *reply, uint64_t arrived_ms)
 /* Returns true once the reply's proxy has the bindings through which a server may send to it by its name. */
 static bool has_reply_bindings(struct known_queue *requests, struct queue_side *reply, uint64_t arrived_ms)
 {
-    const struct migration *m = requests->migration;
+    struct migration *m = requests->migration;
     enum migration_side there = migration_other(reply->side);
     bool is_bound = false, is_complete = true;
     LIST_FOR(&reply->queue->bindings, link) {
@@ -57,7 +57,10 @@ static bool has_reply_bindings(struct known_queue *requests, struct queue_side *
     uint64_t limit_ms = requests->reply_style == REPLY_STYLE_EXCHANGE ? BINDINGS_MS : FIRST_LISTING_MS;
     if (reply->side == MIGRATION_WARREN && catalog_lists(&m->catalog, reply->side, reply->listed))
         limit_ms = LOCAL_LISTING_MS;
-    if (!knows_bindings(reply, arrived_ms) && waited_ms < limit_ms) return false;
+    if (!knows_bindings(reply, arrived_ms) && waited_ms < limit_ms) {
+        if (reply->side == MIGRATION_RABBITMQ) m->listing_wanted_ms = u64_max(m->listing_wanted_ms, arrived_ms + 1);
+        return false;
+    }
     if (requests->reply_style == REPLY_STYLE_UNKNOWN) requests->reply_style = REPLY_STYLE_DEFAULT;
     return true;
 }
