@@ -132,8 +132,13 @@ def test_a_filling_disk_sheds_replicas():
         bodies = fill_groups(cluster, 4, 12)
         cluster.wait_settled(90)
         before = row_of(cluster, tight)["bytes"]
-        leave_room(cluster, tight, 3)
-        kit.wait_for("the node sheds a replica", lambda: row_of(cluster, tight)["bytes"] < before - 8 * MIB, 60)
+
+        def has_shed():
+            if row_of(cluster, tight)["bytes"] < before - 8 * MIB:
+                return True
+            leave_room(cluster, tight, 3)   # An idle node frees about 5 MiB of its log and files, so once is not enough.
+            return False
+        kit.wait_for("the node sheds a replica", has_shed, 60, 1)
         cluster.wait_settled(60)
         assert "alarm set" not in kit.read_log(tight)
         for at in range(4):
