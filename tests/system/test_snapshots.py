@@ -272,11 +272,14 @@ def test_a_node_that_has_missed_restarts_is_not_damaged():
 
 @pytest.mark.long
 @pytest.mark.limit(400)
-def test_a_copy_that_lacks_messages_of_degraded_mode_waits_for_the_current_disk():
-    """It has all entries of the idle Raft groups, but must not continue those either"""
+@pytest.mark.parametrize("stopped", ["leader", "follower"])
+def test_a_copy_that_lacks_messages_of_degraded_mode_waits_for_the_current_disk(stopped):
+    """It has all entries of the idle Raft groups, but must not continue those either, even if it is from after an election"""
     with witness_kit.cluster(settings=SETTINGS) as cluster:
-        first, second, _ = cluster.nodes
         wait_for_tokens(cluster)
+        leader = cluster.node(cluster.members()["leader"])
+        [follower] = [node for node in cluster.nodes[:2] if node is not leader]
+        first, second = (follower, leader) if stopped == "leader" else (leader, follower)
         kit.terminate(second)
         fill_queues(first, [b"early"])
         snapshot(first)

@@ -119,6 +119,11 @@ def start_option(plan: Json) -> list[Option]:
     elif found == ["older_copy"] and groups_in(plan, "no_majority"):
         options.append(Option(f"Put the current disk of {names_found(plan, 'older_copy')} back, if you still have it. The cluster then "
                               "recovers by itself.", "nothing"))
+    elif found == ["used_copy"] and groups_in(plan, "no_majority", "lost"):
+        # A copy that was taken after an election which this node has missed looks the same as one that has served.
+        name = names_found(plan, "used_copy")
+        options.append(Option(f"Put the current disk of {name} back, if you still have it, and keep the copy. {then}",
+                              f"what {name} confirmed after starting from the copy, if anything"))
     return options
 
 
