@@ -1,6 +1,7 @@
 """warrenctl migrate cutover: its plan, its refusals, and a move from RabbitMQ 3.10 and back."""
 
 import time
+from unittest import mock
 
 import pytest
 
@@ -10,10 +11,13 @@ from manual_pages import commands
 from migrate_kit import EVERYTHING, PASSWORD, QUORUM, STREAM, send
 from places import ROOT
 
+from ctl.cutover import shovels
 from ctl.cutover.checks import Facts, plan_of
+from ctl.cutover.mover import Mover
 from ctl.cutover.steps import pause_conflicts
 from ctl.cutover.streams import translate
 from ctl.cutover.topology import compare
+from ctl.migrate.migrate_brokers import Rabbit
 from ctl.migrate.migrate_scheduled import destinations
 from ctl.topology.definitions import ORDER
 
@@ -102,6 +106,17 @@ def test_offsets_on_the_way_back():
     chunks, junction = [(0, 3), (3, 0), (4, 2), (6, 0), (7, 2), (9, 0), (10, 1)], {"first": 15, "chunk": 6}
     assert [translate(chunks, junction, offset) for offset in range(9, 19)] == [None, 0, 1, 2, 4, 5, 7, 8, 10, 10]
     assert translate([(0, 3)], {"first": 0, "chunk": None}, 1) == 1
+
+
+@pytest.mark.parametrize("state, reply, left", [
+    ("running", (7, 1), 7), ("running", (0, 1), 0), ("running", (0, 0), 10), ("starting", (0, 0), 0)])
+def test_counts_during_a_move(state, reply, left):
+    """A busy quorum queue counts neither messages nor consumers, which must not end its shovel"""
+    rabbit = mock.Mock(Rabbit, **{"count.return_value": {Q: reply}})
+    mover = Mover(None, rabbit)
+    mover.left, mover.backlogs, mover.started = {Q: 10}, {Q: 10}, {Q: 0.0}
+    mover._recount({shovels.name_of(shovels.MOVE, Q): {"state": state, "forwarded": 3}})
+    assert mover.left == {Q: left}
 
 
 def assert_backlog(side, bodies):

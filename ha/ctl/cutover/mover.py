@@ -105,7 +105,8 @@ class Mover:
         keys = [key for key in self.started if statuses.get(shovels.name_of(MOVE, key), {}).get("forwarded", 0) >= self.backlogs[key]]
         if time.monotonic() - self.counted_at > STATUS_AGE_S:
             keys, self.counted_at = [key for key, count in self.left.items() if key in self.started or count == DOWN], time.monotonic()
-        self.left.update(counts(self.source, keys))
+        running = {key for key in keys if statuses.get(shovels.name_of(MOVE, key), {}).get("state") == "running"}
+        self.left.update(counts(self.source, keys, consumed=running))
 
     def _has_ended(self, key: Key, status: Item) -> bool:
         if status.get("undeliverable"):

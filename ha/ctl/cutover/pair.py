@@ -19,12 +19,16 @@ POLL_S = 0.1
 DOWN = -1   # in place of the count of a queue that is unavailable
 
 
-def counts(broker: Broker, keys: typing.Collection[Key]) -> dict[Key, int]:
-    """Returns the messages of queues at this moment, or DOWN. RabbitMQ's counts lack unacknowledged messages."""
+def counts(broker: Broker, keys: typing.Collection[Key], consumed: typing.Container[Key] = ()) -> dict[Key, int]:
+    """Returns the messages of queues at this moment, or DOWN. RabbitMQ's counts lack unacknowledged messages.
+
+    The queues in `consumed` have a consumer. One for which RabbitMQ counts nothing at all was too busy to answer, and is left out."""
     if not keys:
         return {}
     if isinstance(broker, Rabbit):
-        found = {key: ready for key, (ready, _) in broker.count(keys).items()}
+        replies = broker.count(keys)
+        keys = [key for key in keys if key not in consumed or replies.get(key) != (0, 0)]
+        found = {key: ready for key, (ready, _) in replies.items()}
     else:
         found = {key: queue["messages"] for key, queue in broker.queues().items()
                  if queue.get("messages") is not None and queue.get("state") != "minority"}
