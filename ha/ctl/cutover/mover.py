@@ -59,10 +59,10 @@ class Mover:
                 time.sleep(STATUS_AGE_S)
             await_nodes(pair)
             done = {key for key, count in counts(other, keys & enough.keys()).items() if count >= max(enough[key], 1)}
-            for count_them in (counts, certain_counts):     # The second is slower, and so only verifies the end.
-                self.left = {key: count for key, count in count_them(self.source, keys - done).items() if count}
-                if self.left:
-                    break
+            found = counts(self.source, keys - done)
+            if not any(found.values()):     # Certain counts are slower, and so only verify the end.
+                found = certain_counts(self.source, keys - done)
+            self.left = {key: count for key, count in found.items() if count}
             if not self.left:
                 return
             self._count_attempts()
