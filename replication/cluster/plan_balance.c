@@ -151,21 +151,28 @@ static double gain_of(const struct tally *t, enum role role, enum tier tier, str
 }
 
 /* Returns the gain of moving a leader together with the best such move that this makes worthwhile, such as the other half
- * of an exchange. The next plan then finds that move or a better one, and not the way back. */
+ * of an exchange. The next plan then finds that move or a better one, and not the way back.
+ *
+ * The traffic that cancels out in an exchange needs only half the tolerance. The other half ensures that exchanges end. */
 static double gain_of_pair(struct tally *t, enum tier tier, struct move first, const struct move *moves, size_t count)
 {
     struct sums *led = &t->sums[ROLE_LEADER][measure_of(tier)];
-    double own = gain_in(t, ROLE_LEADER, measure_of(tier), first, 0), best = 0;
+    double own = gain_in(t, ROLE_LEADER, measure_of(tier), first, 0), best = 0, returned = 0;
     double weight = tally_weight(t->plan, first.group, ROLE_LEADER, measure_of(tier));
-    led->of[first.from[ROLE_LEADER]] -= weight;
-    led->of[first.to[ROLE_LEADER]] += weight;
+    uint8_t from = first.from[ROLE_LEADER], to = first.to[ROLE_LEADER];
+    led->of[from] -= weight;
+    led->of[to] += weight;
     for (const struct move *next = moves; next < moves + count; next++) {
         double gain = next->group == first.group ? 0 : gain_of(t, ROLE_LEADER, tier, *next);
-        if (gain > best) best = gain;
+        if (gain <= best) continue;
+        bool is_exchange = tier == TIER_LOAD && next->from[ROLE_LEADER] == to && next->to[ROLE_LEADER] == from;
+        best = gain;
+        returned = is_exchange ? tally_weight(t->plan, next->group, ROLE_LEADER, MEASURE_TRAFFIC) : 0;
     }
-    led->of[first.from[ROLE_LEADER]] += weight;
-    led->of[first.to[ROLE_LEADER]] -= weight;
-    return best > GAIN_MIN ? own + best : 0;
+    led->of[from] += weight;
+    led->of[to] -= weight;
+    double cancelled = returned < weight ? returned : weight;
+    return best > GAIN_MIN ? own + best + (TOLERANCE / 2 * cancelled / led->total) : 0;
 }
 
 static bool keeps_leader(struct move move)

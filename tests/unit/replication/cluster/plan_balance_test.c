@@ -163,6 +163,25 @@ static void busy_groups_get_leaders_of_their_own(void **state)
     placement_plan_close(&p);
 }
 
+static void two_leaders_trade_places_where_no_single_move_helps(void **state)
+{
+    (void)state;
+    struct placement_plan p;
+    found(&p, 3, 0);
+    const struct {
+        uint8_t leader;
+        uint64_t percent; /* of a node's fair share */
+    } busy[] = {{1, 75}, {1, 53}, {2, 45}, {2, 42}, {3, 85}};
+    for (uint32_t i = 0; i < sizeof busy / sizeof *busy; i++) {
+        uint8_t leader = busy[i].leader;
+        p.groups[1 + i] = (struct group_placement){3, {leader, (uint8_t)(1 + (leader % 3)), (uint8_t)(1 + ((leader + 1) % 3))}};
+        p.facts[1 + i].rate = busy[i].percent * MIB;
+    }
+    settle(&p);
+    for (uint8_t node = 1; node <= 3; node++) assert_in_range(load_of(&p, node).led_rate / MIB, 75, 125);
+    placement_plan_close(&p);
+}
+
 static void reads_count_for_the_leader(void **state)
 {
     (void)state;
@@ -400,6 +419,7 @@ int main(void)
         cmocka_unit_test(the_priorities_hold),
         cmocka_unit_test(a_stalled_move_goes_back_or_elsewhere),
         cmocka_unit_test(busy_groups_get_leaders_of_their_own),
+        cmocka_unit_test(two_leaders_trade_places_where_no_single_move_helps),
         cmocka_unit_test(reads_count_for_the_leader),
         cmocka_unit_test(a_full_disk_keeps_the_replica_of_a_chosen_leader),
         cmocka_unit_test(a_short_burst_is_no_steady_rate),
