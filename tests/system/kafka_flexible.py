@@ -84,6 +84,10 @@ REQUESTS: dict[str, tuple[int, int, Any, Any]] = {
     "ListTransactions": (66, 1, {"states": ["str"], "ids": ["i64"], "duration": "i64"},
                          {"error": "i16", "unknown": ["str"], "found": [{"name": "str", "id": "i64", "state": "str"}]}),
 }
+# The last versions in which all transactions of a producer have the same epoch.
+REQUESTS["AddOffsetsToTxn"] = (25, 3, {**PRODUCER, "group": "str"}, {"error": "i16"})
+REQUESTS["EndTxn 3"] = (26, 3, REQUESTS["EndTxn"][2], {"error": "i16"})
+REQUESTS["TxnOffsetCommit 3"] = (28, 3, *REQUESTS["TxnOffsetCommit"][2:])
 
 
 def frame_of(request: str, fields: dict[str, Any]) -> bytes:

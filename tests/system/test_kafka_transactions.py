@@ -29,7 +29,7 @@ from queue_kit import STREAM
 from standby_kit import wait_caught_up
 
 PARTITIONS = 3
-OLD_EPOCH, UNKNOWN_OUTCOME, ID_REFUSED, UNSTABLE, ID_NOT_FOUND = 47, 48, 53, 88, 105
+LOADING, OLD_EPOCH, UNKNOWN_OUTCOME, CONCURRENT, ID_REFUSED, UNSTABLE, ID_NOT_FOUND = 14, 47, 48, 51, 53, 88, 105
 
 
 def transactional(address: str, name: str = "billing", **settings: Any) -> Any:
@@ -214,6 +214,44 @@ def test_epochs_offsets_and_permissions() -> None:
         assert producer.end(True) == 0
         wait_for_values(node.kafka, [b"committed"], partitions=1)
         assert kafka_kit.committed(node.kafka, "workers", "in") == {0: 1}
+
+
+def test_late_requests_within_an_epoch() -> None:
+    """Without an epoch for each transaction, late offsets and a late EndTxn do not reach a later one unless they are repeated"""
+    with serving_stream() as node, Connection(node.kafka) as client, Connection(node.kafka) as former, Connection(node.kafka) as new:
+        identity = Producer(client).identity
+
+        def begin() -> None:
+            assert ask(client, "AddOffsetsToTxn", **identity, group="workers")["error"] == 0
+
+        def store(connection: Connection, offset: int) -> Any:
+            topics = [{"name": "in", "partitions": [{"offset": offset}]}]
+            reply = ask(connection, "TxnOffsetCommit 3", **identity, group="workers", generation=-1, topics=topics)
+            return reply["topics"][0]["partitions"][0]["error"]
+
+        def commit(connection: Connection, offset: int) -> None:
+            assert ask(connection, "EndTxn 3", **identity, commits=True)["error"] == 0
+            assert kafka_kit.committed(node.kafka, "workers", "in") == {0: offset}
+
+        for offset in 1, 2:
+            begin()
+            assert store(former, offset) == 0
+            commit(client, offset)
+        begin()
+        assert store(client, 3) == 0    # The same request is still on its way on other connections.
+        commit(client, 3)
+        begin()
+        assert store(client, 4) == 0
+        assert store(former, 3) == store(new, 3) == LOADING
+        with Connection(node.kafka) as other:
+            assert ask(other, "EndTxn 3", **identity, commits=False)["error"] == CONCURRENT
+        commit(client, 4)
+
+        begin()
+        with Connection(node.kafka) as other:
+            assert (store(other, 5), store(other, 5)) == (LOADING, 0)
+        assert ask(new, "EndTxn 3", **identity, commits=True)["error"] == CONCURRENT
+        commit(new, 5)
 
 
 def test_compaction() -> None:

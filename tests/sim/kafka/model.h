@@ -25,6 +25,7 @@ struct sent_record {
     uint32_t id, size;
     unsigned partition;
     int64_t producer_id; /* NONE unless the producer is idempotent. */
+    int16_t epoch;       /* 0 unless the record is transactional */
     int64_t timestamp;
     unsigned attempts; /* without those that were certainly refused */
     unsigned copies;   /* the offsets at which it has been seen */

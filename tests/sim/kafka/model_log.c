@@ -113,13 +113,19 @@ static bool is_slot_of(const struct partition_model *p, size_t at, int64_t offse
     return at < p->count && p->slots[at].offset == offset;
 }
 
+/* A fenced instance can still make records after its successor has begun, so the epoch counts first. */
+static bool is_later(const struct sent_record *record, const struct sent_record *other)
+{
+    return record->epoch != other->epoch ? record->epoch > other->epoch : record->id > other->id;
+}
+
 /* Compares a slot's record with its producer's nearest one in the direction of `step`. */
 static bool is_in_order(const struct partition_model *p, size_t at, int step)
 {
     const struct sent_record *record = p->slots[at].record;
     for (at += (size_t)step; at < p->count; at += (size_t)step) {
         const struct sent_record *other = log_model_record_in(p, at);
-        if (other && other->producer_id == record->producer_id) return (other->id > record->id) == (step > 0);
+        if (other && other->producer_id == record->producer_id) return is_later(other, record) == (step > 0);
     }
     return true;
 }

@@ -58,7 +58,7 @@ static void begin(struct transactor *p)
     p->commits = p->c.s->phase != PHASE_LOAD || !random_percent(random, p->abort_percent);
     p->added = p->unacknowledged = 0;
     p->stale_member = NULL;
-    p->joined_on = 0;
+    p->offsets_answered_on = 0;
     KAFKA_TRACE(&p->c, "begins transaction %u of %s in epoch %d", p->transaction->number, p->id->name, p->epoch);
 }
 
@@ -74,6 +74,7 @@ static void draw_batches(struct transactor *p)
             struct sent_record *record = records_draw(k, i, VALUE_BYTES, false);
             record->transaction = p->transaction;
             record->producer_id = p->producer_id;
+            record->epoch = p->epoch;
             record->timestamp = (int64_t)swarm_now_ms(k->s);
         }
     }
@@ -113,8 +114,8 @@ static void suffer_mishap(struct transactor *p)
 /* Without KIP-890, the next transaction has the same epoch, so a broker cannot always tell whose a late request is. */
 static void delay_request(struct transactor *p)
 {
-    bool is_recognisable =
-        p->raises_epochs || p->step == PRODUCING || (p->step == ENDING && p->joined_on == p->c.connection_number);
+    bool is_recognisable = p->raises_epochs || p->step == PRODUCING || p->step == ENDING ||
+                           (p->step == STORING_OFFSETS && p->offsets_answered_on != p->c.connection_number);
     bool awaits_fence = exception_if("late-request-of-old-client", !is_recognisable);
     late_requests_adopt(p->c.k->late, &p->c, awaits_fence ? p->id : NULL, p->granted_ms);
 }
@@ -198,7 +199,6 @@ static int error_of(const struct kafka_offset_commit_response *response)
 static void on_added(struct transactor *p, int error)
 {
     if (!accept_result(p, error)) return;
-    p->joined_on = p->c.connection_number;
     p->added |= p->unacknowledged;
     p->step = p->step == ADDING_GROUP ? STORING_OFFSETS : PRODUCING;
 }
@@ -241,6 +241,7 @@ static void on_offsets_stored(struct transactor *p, int error)
 {
     bool is_stale =
         error == KAFKA_ILLEGAL_GENERATION || error == KAFKA_UNKNOWN_MEMBER_ID || error == KAFKA_FENCED_INSTANCE_ID;
+    p->offsets_answered_on = p->c.connection_number;
     if (p->stale_member && is_stale) {
         p->c.k->counters[COUNT_STALE_COMMITS]++;
         p->step = ENDING;

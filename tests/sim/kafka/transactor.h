@@ -41,7 +41,7 @@ struct transactor {
     } batches[SIM_PARTITIONS_MAX];
     bool wants_offsets, commits;
     const struct member_identity *stale_member; /* If it is not NULL, the offsets are for this member of group 0. */
-    unsigned joined_on; /* the number of the connection that has added to the transaction, or 0 */
+    unsigned offsets_answered_on; /* the number of the last connection that has answered for its offsets, or 0 */
 };
 
 /* Sends the request of the present step. */

@@ -17,7 +17,8 @@ struct share_lane {
 
 /* What this connection last heard from the coordinator of its transactional ID. */
 struct coordinator_view {
-    bool is_known, is_open;
+    bool is_open;
+    bool was_for_offsets; /* The answer was to a TxnOffsetCommit, so another one is expected for the next transaction. */
     uint64_t serial, instance;
 };
 
@@ -100,6 +101,11 @@ static void send_step(struct kafka_session *s, uint16_t lane, uint32_t raft_grou
     buf_close(&data);
 }
 
+static bool is_for_offsets(const struct kafka_transaction_call *call)
+{
+    return call->step.flags & KAFKA_STEP_ONLY_VERIFIES;
+}
+
 /* A connection that knows nothing yet is corrected by its first attempt. */
 static void ask(struct kafka_session *s, struct transactions *t)
 {
@@ -109,7 +115,8 @@ static void ask(struct kafka_session *s, struct transactions *t)
     call->step.spare_producer = (random >> 1) | 1;
     call->step.items = buf_slice(&call->parts);
     call->step.serial = call->op == KAFKA_GROUP_OP_INIT_PRODUCER ? t->view.instance : t->view.serial;
-    if (call->op == KAFKA_GROUP_OP_ADD_TO_TRANSACTION && !t->view.is_open) call->step.serial++;
+    bool expects_next = !t->view.is_open || (is_for_offsets(call) && t->view.was_for_offsets);
+    if (call->op == KAFKA_GROUP_OP_ADD_TO_TRANSACTION && expects_next) call->step.serial++;
     t->attempts++;
     t->stage = STAGE_WAIT;
     send_step(s, COORDINATOR_LANE, call->raft_group ? call->raft_group : coordinator_of(s), call->op, &call->step);
@@ -211,23 +218,21 @@ bool kafka_transaction_has_added(const struct kafka_session *s, const struct kaf
 
 /* --- The steps --- */
 
-/* If the producer has begun another transaction elsewhere, this EndTxn may be a delayed one for an earlier transaction. A
- * client that still wants it sends it again on a new connection. */
+/* An outdated EndTxn or TxnOffsetCommit may be one for an earlier transaction, which its client has long since sent
+ * elsewhere. So it is not corrected here: a client that still waits for it sends it again. */
 static enum stage take_answer(struct kafka_session *s, struct transactions *t)
 {
     struct kafka_transaction_call *call = &t->call;
-    bool was_known = t->view.is_known;
     call->reply = reader_of(buf_slice(&t->reply));
     if (kafka_group_op_only_reads(call->op)) return STAGE_DONE;
     call->has_summary = kafka_transaction_summary_next(&call->reply, &call->summary);
     if (call->has_summary)
-        t->view = (struct coordinator_view){true, call->summary.state == KAFKA_TRANSACTION_OPEN, call->summary.serial,
-                                            call->summary.instance};
+        t->view = (struct coordinator_view){call->summary.state == KAFKA_TRANSACTION_OPEN, is_for_offsets(call),
+                                            call->summary.serial, call->summary.instance};
     if (!call->error) plan_shares(s, t);
     if (call->error != KAFKA_TRANSACTION_OUTDATED) return call->error ? STAGE_DONE : STAGE_TELL;
-    if (call->op == KAFKA_GROUP_OP_END_TRANSACTION && was_known)
-        kafka_drop(s, "the producer has begun another transaction on another connection, so its EndTxn may be outdated");
-    call->error = t->attempts < ATTEMPTS_MAX ? KAFKA_OK : KAFKA_CONCURRENT_TRANSACTIONS;
+    bool may_correct = call->op != KAFKA_GROUP_OP_END_TRANSACTION && !is_for_offsets(call);
+    call->error = may_correct && t->attempts < ATTEMPTS_MAX ? KAFKA_OK : KAFKA_CONCURRENT_TRANSACTIONS;
     return call->error ? STAGE_DONE : STAGE_ASK;
 }
 

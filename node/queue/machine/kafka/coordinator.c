@@ -123,6 +123,13 @@ static int check_parts(const struct kafka_call *call, struct kafka_transactional
     return KAFKA_OK;
 }
 
+/* Offsets can be late only if their instance has ended a transaction. */
+static bool is_outdated(const struct kafka_transactional_id *id, const struct kafka_transaction_step *step)
+{
+    if (step->flags & KAFKA_STEP_ONLY_VERIFIES) return step->serial < id->serial && id->endings[0].instance == id->instance;
+    return !step->flags && step->serial != id->serial + !id->is_open;
+}
+
 int kafka_op_add_to_transaction(struct kafka_call *call, struct buf *text)
 {
     const struct kafka_transaction_step *step = &call->step;
@@ -130,7 +137,7 @@ int kafka_op_add_to_transaction(struct kafka_call *call, struct buf *text)
     struct kafka_transaction_part part;
     if (!id) return KAFKA_INVALID_PRODUCER_ID_MAPPING;
     if (!is_current(id, &step->producer)) return KAFKA_PRODUCER_FENCED;
-    if (!step->flags && step->serial != id->serial + !id->is_open) return reply(call, id, KAFKA_TRANSACTION_OUTDATED, text);
+    if (is_outdated(id, step)) return reply(call, id, KAFKA_TRANSACTION_OUTDATED, text);
     int error = check_parts(call, id);
     if (error) return error;
     if (!id->is_open && step->items.size) begin(call->machine, id);
