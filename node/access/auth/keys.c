@@ -6,8 +6,10 @@
 #include <openssl/core_names.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/sha.h>
 
 #include "base/mem.h"
+#include "base/split.h"
 #include "router/json.h"
 
 enum { BITS_PER_BYTE = 8, RSA_EXPONENT_BYTES_MAX = 8, GROUP_NAME_SIZE = 64 };
@@ -25,10 +27,14 @@ struct signing_key {
 static const struct algorithm {
     const char *name;
     enum key_type type;
+    size_t mac_size; /* 0 unless it is an HMAC */
 } algorithms[] = {
     {"RS256", TYPE_RSA},  {"RS384", TYPE_RSA},    {"RS512", TYPE_RSA},    {"PS256", TYPE_RSA},
     {"PS384", TYPE_RSA},  {"PS512", TYPE_RSA},    {"ES256", TYPE_P256},   {"ES384", TYPE_P384},
-    {"ES512", TYPE_P521}, {"HS256", TYPE_SECRET}, {"HS384", TYPE_SECRET}, {"HS512", TYPE_SECRET},
+    {"ES512", TYPE_P521},
+    {"HS256", TYPE_SECRET, SHA256_DIGEST_LENGTH},
+    {"HS384", TYPE_SECRET, SHA384_DIGEST_LENGTH},
+    {"HS512", TYPE_SECRET, SHA512_DIGEST_LENGTH},
 };
 
 static const struct curve {
@@ -266,11 +272,24 @@ bool key_algorithm_is_supported(const char *algorithm)
     return find_algorithm(algorithm) != NULL;
 }
 
+/* Returns 0 if the signature is not base64url. */
+static size_t signature_size(struct slice jws)
+{
+    struct buf signature = {0};
+    split_next(&jws, '.');
+    split_next(&jws, '.');
+    size_t size = base64url_decode(&signature, jws) ? signature.size : 0;
+    buf_close(&signature);
+    return size;
+}
+
 static enum signature_result verify(const struct signing_key *key, const char *name, struct slice text)
 {
     const struct algorithm *algorithm = find_algorithm(name);
     if (!algorithm || algorithm->type != key->type || (key->algorithm && strcmp(key->algorithm, name) != 0))
         return SIGNATURE_WRONG_ALGORITHM;
+    /* cjose 0.6.2 compares an HMAC before it checks its size, and so reads beyond the end of a short one. */
+    if (algorithm->mac_size && signature_size(text) != algorithm->mac_size) return SIGNATURE_INVALID;
     cjose_jws_t *jws = cjose_jws_import((const char *)text.data, text.size, NULL);
     bool is_valid = jws && cjose_jws_verify(jws, key->jwk, NULL);
     cjose_jws_release(jws);
