@@ -81,7 +81,7 @@ def test_log_lines_and_levels():
 
             tools.ctl("rotate_logs")
             kit.wait_for("a new file", lambda: os.path.exists(file + ".0"))
-            assert any(line["msg"].startswith("audit log_rotated") for line in json_lines(file)), "the new file's first line"
+            kit.wait_for("its first line", lambda: any(line["msg"].startswith("audit log_rotated") for line in json_lines(file)))
             assert "not supported" in tools.ctl("set_log_level", "loud", code=69), "a level that is none"
             tools.ctl("set_log_level", "nonsense", "debug", code=69)
             tools.ctl("set_log_level", "none")
