@@ -3,6 +3,7 @@
  * under commands, time and another checkpoint. Contents are looked for in one segment that has none of them. */
 #include "node/queue/machine/annotations.h"
 #include "node/queue/machine/credit.h"
+#include "node/queue/machine/queues/queues.h"
 #include "tests/fuzz/queue_bench.h"
 
 enum { SEGMENT_BYTES = 64 << 10, PORT_NODE = 1 };
@@ -82,6 +83,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     queue_bench_open(&b, disk_create());
     make_segment(&b);
     if (!b.machine.ops->restore(b.machine.self, slice_of(data, size), &err)) {
+        b.has_missed_delivery = !queues_check_progress(b.queues, &err);
         queue_bench_check(&b);
         b.machine.ops->digest(b.machine.self);
         live_on(&b);

@@ -9,6 +9,7 @@
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queue_machine.h"
+#include "node/queue/machine/core/private.h"
 #include "tests/sim/disk.h"
 
 struct queue_bench {
@@ -20,6 +21,7 @@ struct queue_bench {
     struct effects effects;
     uint64_t index, now_ms;
     bool damaged; /* the store met bytes that are not what they were */
+    bool has_missed_delivery; /* Older releases could store such a state, so a restore accepts it. */
 };
 
 static inline void queue_bench_damaged(void *arg, const struct err *err)
@@ -60,7 +62,8 @@ static inline void queue_bench_close(struct queue_bench *b)
 static inline void queue_bench_check(struct queue_bench *b)
 {
     struct err err;
-    if (b->damaged || b->machine.ops->check(b->machine.self, &err)) return;
+    if (b->damaged) return;
+    if (b->has_missed_delivery ? parts_check(b->queues, &err) : b->machine.ops->check(b->machine.self, &err)) return;
     fprintf(stderr, "entry %llu: %s\n", (unsigned long long)b->index, err.text);
     UNREACHABLE();
 }
