@@ -1,6 +1,7 @@
 // room: node_queue_machine sim_disk
 /* The machine's part of a manifest, any bytes: refused, or a state in which all invariants hold, and go on holding
- * under commands, time and another checkpoint. Contents are looked for in one segment that has none of them. */
+ * under commands, time and another checkpoint. Contents are looked for in one segment that has none of them.
+ * A state that is restored with a missed delivery is exempt from the invariants of progress. */
 #include "node/queue/machine/annotations.h"
 #include "node/queue/machine/credit.h"
 #include "node/queue/machine/queues/queues.h"
