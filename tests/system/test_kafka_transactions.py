@@ -23,7 +23,7 @@ from kafka_flexible import ask
 from kafka_kit import TIMEOUT
 from kafka_requests import Connection
 from link_kit import set_shovel
-from program_kit import browse
+from program_kit import SCRIPTS, browse, running, wait_for_output
 from protocol_kit import paired_sites, read_stream, read_with_pika, serving_stream
 from queue_kit import STREAM
 from standby_kit import wait_caught_up
@@ -252,6 +252,24 @@ def test_late_requests_within_an_epoch() -> None:
             assert (store(other, 5), store(other, 5)) == (LOADING, 0)
         assert ask(new, "EndTxn 3", **identity, commits=True)["error"] == CONCURRENT
         commit(new, 5)
+
+
+@pytest.mark.extended
+def test_kafkajs_while_the_coordinator_moves() -> None:
+    """With the manual's remedy for a refused commit, each transaction of kafkajs takes effect once"""
+    with kafka_kit.kafka_cluster(3, settings={"cluster.groups": 1}) as cluster:
+        first, second, _ = cluster.nodes
+        kafka_kit.create_topic(first.kafka, "in")
+        Api(first).put("/queues/%2F/beside", {"durable": True})     # It shares the only ordinary Raft group with the coordinator.
+        kit.lead(cluster, "beside", first)
+        with running("node", SCRIPTS / "kafkajs_transactions.js", first.kafka) as client:
+            for value, leader in (b"before", first), (b"during", second), (b"after", second):
+                client.stdin.write(value + b"\n")
+                wait_for_output([client], b"sent")
+                kit.lead(cluster, "beside", leader)
+                client.stdin.write(b"\n")
+                wait_for_output([client], b"committed")
+        wait_for_values(first.kafka, [b"before", b"during", b"after"], partitions=1)
 
 
 def test_compaction() -> None:
