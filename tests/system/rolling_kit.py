@@ -13,9 +13,9 @@ from places import ROOT
 from program_kit import exits_with
 
 
-def restart_command(made: Cluster) -> str:
-    """Returns a command that restarts a node with the binary under test, and with its configuration as it is."""
-    return shlex.join([sys.executable, "-S", str(ROOT / "tests/system/restart_node.py"), str(made.dir), str(kit.binary())])
+def restart_command(made: Cluster, binary: str = "") -> str:
+    """Returns a command that restarts a node with its configuration as it is, by default with the binary under test."""
+    return shlex.join([sys.executable, "-S", str(ROOT / "tests/system/restart_node.py"), str(made.dir), binary or str(kit.binary())])
 
 
 def wait_for_connections(made: Cluster) -> None:

@@ -12,8 +12,9 @@ import pytest
 import kit
 from ctl_kit import url_of
 from manual_pages import commands, own_network, run_pages
-from places import ROOT
+from places import ROOT, running_cluster
 from program_kit import exits_with
+from release_kit import binary_of, last_release
 from rolling_kit import restart_command, wait_for_connections
 
 MEMBERSHIP_SCRIPT = """
@@ -59,6 +60,32 @@ def test_rolling_restart() -> None:
         path = f"{made.dir}:{ROOT / 'ha/bin'}:{os.environ['PATH']}"
         environment = {**os.environ, "PATH": path, "WARREN_URL": url_of(made.nodes[0]), "XDG_STATE_HOME": str(made.dir)}
         assert exits_with(0, "sh", "-c", shown, env=environment).stderr.count("done; it runs Warren") == 3, "nodes that were restarted"
+
+
+@pytest.mark.limit(300)
+@pytest.mark.extended
+def test_upgrade_and_rollback() -> None:
+    """The manual's commands upgrade one node, roll it back, and then upgrade the cluster"""
+    shown = commands.blocks((ROOT / "docs/operate/upgrade.md").read_text(encoding="utf-8"), "console")
+    upgrade, rollback = (block.removeprefix("$ ") for block in shown[1:])
+    old = binary_of(last_release.LATEST)
+    with running_cluster(haproxy=False, binary=old, settings={"cluster.groups": 2}) as made:
+        first, second, _ = made.nodes
+        (made.dir / "warren-VERSION-linux-amd64").symlink_to(ROOT / "ha")
+        (made.dir / "ssh").write_text(f'#!/bin/sh\ncase "$*" in\n*warren_VERSION_*) exec {restart_command(made)};;\n'
+                                      f"*--allow-downgrades*warren_PREVIOUS_*) exec {restart_command(made, old)};;\nesac\nexit 1\n")
+        (made.dir / "ssh").chmod(0o755)
+        environment = {**os.environ, "PATH": f"{made.dir}:{os.environ['PATH']}", "WARREN_URL": url_of(first),
+                       "XDG_STATE_HOME": str(made.dir)}
+
+        def upgraded_by(command: str) -> list[bool]:
+            wait_for_connections(made)
+            exits_with(0, "sh", "-c", command.replace("-n NODE", f"-n {second.name}"), env=environment, cwd=made.dir)
+            return [not os.path.samefile(f"/proc/{node.process.pid()}/exe", old) for node in made.nodes]
+
+        assert upgraded_by(f"{upgrade.strip()} --this-node -n NODE") == [False, True, False]
+        assert upgraded_by(rollback) == [False, False, False]
+        assert upgraded_by(upgrade) == [True, True, True]
 
 
 @pytest.mark.limit(300)
