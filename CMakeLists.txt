@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(warren VERSION 1.2.0 LANGUAGES C) # The program, its tools, the packages, the image and the chart take this version.
+project(warren VERSION 1.3.0 LANGUAGES C) # The program, its tools, the packages, the image and the chart take this version.
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_EXTENSIONS ON)

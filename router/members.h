@@ -28,8 +28,9 @@ enum {
     LEVEL_OF_VERSION_1 = 13,                /* all formats that version 1.0 adds */
     LEVEL_OF_VERSION_1_1 = 14,              /* all formats that version 1.1 adds */
     LEVEL_OF_VERSION_1_2 = 15,              /* all formats that version 1.2 adds */
+    LEVEL_OF_VERSION_1_3 = 16,              /* all formats that version 1.3 adds */
     LEVEL_OLDEST_PEER = LEVEL_OF_VERSION_1, /* Older nodes are refused. */
-    LEVEL_NOW = LEVEL_OF_VERSION_1_2
+    LEVEL_NOW = LEVEL_OF_VERSION_1_3
 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };
 
