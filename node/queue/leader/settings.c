@@ -103,6 +103,7 @@ void settings_sync(struct host *h, bool resume)
     sync.version_1 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1;
     sync.version_1_1 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1_1;
     sync.version_1_2 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1_2;
+    sync.version_1_3 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1_3;
     command_sync_encode(host_system_writer(h), &sync);
     h->settings_unsent = true;
 }

@@ -24,6 +24,7 @@ struct command_sync {
     bool version_1; /* ... and feature level 13 */
     bool version_1_1; /* ... and feature level 14 */
     bool version_1_2; /* ... and feature level 15 */
+    bool version_1_3; /* ... and feature level 16 */
 };
 void command_sync_encode(struct chunk_writer *w, const struct command_sync *c);
 

@@ -20,7 +20,8 @@ enum machine_version {
     MACHINE_VERSION_1_0 = 5,        /* feature level 13 */
     MACHINE_VERSION_1_1 = 6,        /* feature level 14 */
     MACHINE_VERSION_1_2 = 7,        /* feature level 15 */
-    MACHINE_VERSION_NEWEST = MACHINE_VERSION_1_2,
+    MACHINE_VERSION_1_3 = 8,        /* feature level 16 */
+    MACHINE_VERSION_NEWEST = MACHINE_VERSION_1_3,
 };
 
 /* The version that has introduced each change. The parts ask with machine_has(), and never compare versions. */
@@ -133,6 +134,11 @@ enum machine_change {
     SINCE_FORMER_HISTORIES = MACHINE_VERSION_1_2,
     /* A queue can move to another group. */
     SINCE_HANDOVERS = MACHINE_VERSION_1_2,
+
+    /* The offsets of a Kafka group do not expire after seven days. */
+    SINCE_LASTING_OFFSETS = MACHINE_VERSION_1_3,
+    /* A schedule of the default exchange knows the queues for which it has messages. */
+    SINCE_SCHEDULED_TARGETS = MACHINE_VERSION_1_3,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

@@ -47,12 +47,13 @@ static void rewind_to(struct queue_machine *m, uint64_t topology_index)
 
 void command_sync_encode(struct chunk_writer *w, const struct command_sync *c)
 {
-    chunk_writer_begin_command(w, 0, COMMAND_SYNC, 9);
+    chunk_writer_begin_command(w, 0, COMMAND_SYNC, 9 + c->version_1_3);
     buf_put_le64(&w->bytes, c->topology_index);
     buf_put_u8(&w->bytes, (c->resume ? SYNC_RESUME : 0) | (c->rewind ? SYNC_REWIND : 0) |
                               (c->suspend ? SYNC_SUSPEND : 0) | (c->links ? SYNC_LINKS : 0) |
                               (c->repair ? SYNC_REPAIR : 0) | (c->version_1 ? SYNC_VERSION_1 : 0) |
                               (c->version_1_1 ? SYNC_VERSION_1_1 : 0) | (c->version_1_2 ? SYNC_VERSION_1_2 : 0));
+    if (c->version_1_3) buf_put_u8(&w->bytes, MACHINE_VERSION_1_3);
 }
 
 void sync_apply(struct queue_machine *m, const struct command *command, struct effects *effects)
@@ -62,12 +63,14 @@ void sync_apply(struct queue_machine *m, const struct command *command, struct e
     struct command_sync c = {.topology_index = reader_le64(&r)};
     uint8_t flags = reader_u8(&r);
     c.resume = flags & SYNC_RESUME;
-    if (r.failed || reader_left(&r)) return;
+    uint8_t version = reader_left(&r) ? reader_u8(&r) : MACHINE_VERSION_FIRST;
+    if (r.failed || reader_left(&r) || version > MACHINE_VERSION_NEWEST) return;
     if (flags & SYNC_LINKS) machine_upgrade(m, MACHINE_VERSION_LINKS);
     if (flags & SYNC_REPAIR) machine_upgrade(m, MACHINE_VERSION_REPAIR);
     if (flags & SYNC_VERSION_1) machine_upgrade(m, MACHINE_VERSION_1_0);
     if (flags & SYNC_VERSION_1_1) machine_upgrade(m, MACHINE_VERSION_1_1);
     if (flags & SYNC_VERSION_1_2) machine_upgrade(m, MACHINE_VERSION_1_2);
+    machine_upgrade(m, (enum machine_version)version);
     if (flags & SYNC_SUSPEND) sync_suspend(m);
     if (flags & SYNC_REWIND) rewind_to(m, c.topology_index);
     if (c.topology_index < m->topology_index) return;
