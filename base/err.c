@@ -6,13 +6,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/secret.h"
+
 enum err_code err_set(struct err *e, enum err_code code, const char *format, ...)
 {
     if (!e) return code;
     e->code = code;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(e->text, sizeof e->text, format, arguments);
+    secret_vformat(e->text, sizeof e->text, format, arguments);
     va_end(arguments);
     return code;
 }
@@ -25,10 +27,9 @@ enum err_code err_set_errno(struct err *e, int error_number, const char *format,
     e->code = code;
     va_list arguments;
     va_start(arguments, format);
-    int used = vsnprintf(e->text, sizeof e->text, format, arguments);
+    size_t used = secret_vformat(e->text, sizeof e->text, format, arguments);
     va_end(arguments);
-    if (used >= 0 && (size_t)used < sizeof e->text)
-        snprintf(e->text + used, sizeof e->text - (size_t)used, ": %s", strerror(error_number));
+    snprintf(e->text + used, sizeof e->text - used, ": %s", strerror(error_number));
     return code;
 }
 
@@ -38,7 +39,7 @@ enum err_code err_wrap(struct err *e, const char *format, ...)
     char before[ERR_TEXT_SIZE];
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(before, sizeof before, format, arguments);
+    secret_vformat(before, sizeof before, format, arguments);
     va_end(arguments);
     char joined[2 * ERR_TEXT_SIZE + 3];
     snprintf(joined, sizeof joined, "%s: %s", before, e->text);

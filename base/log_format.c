@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/secret.h"
 
 enum { SPECIFICATION_MAX = 32, NUMBER_MAX = 64 };
 
@@ -44,7 +45,14 @@ static void put_string(struct output *o, const char *string, size_t size_max)
 {
     const uint8_t *text = (const uint8_t *)string;
     size_t size = string && size_max ? strnlen(string, size_max) : 0;
-    bool adds_quotes = !o->quoted && o->used && o->line[o->used - 1] == '=' && !is_plain_word(text, size);
+    bool is_value = o->quoted || (o->used && o->line[o->used - 1] == '=');
+    struct buf shown = {0};
+    if (secret_may_be_in(slice_of(text, size))) {
+        secret_hide(&shown, slice_of(text, size), is_value ? SECRET_IN_VALUE : SECRET_IN_LINE);
+        text = shown.data;
+        size = shown.size;
+    }
+    bool adds_quotes = !o->quoted && is_value && !is_plain_word(text, size);
     bool escapes = o->quoted || adds_quotes;
     if (adds_quotes) put(o, '"');
     for (size_t i = 0; i < size && !o->full;) {
@@ -54,6 +62,7 @@ static void put_string(struct output *o, const char *string, size_t size_max)
         i += control ? control : 1;
     }
     if (adds_quotes) put(o, '"');
+    buf_close(&shown);
 }
 
 /* `specification` is one conversion, from its % to its letter. */

@@ -1,10 +1,12 @@
 #include "base/uri_secrets.h"
 
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <string.h>
 #include <strings.h>
 
-static const char scheme_end[] = "://", key[] = "password=";
+static const char scheme_end[] = "://";
+static const char *const key_ends[] = {"pass", "password", "passphrase", "secret", "token", "key", "signature", "sig"};
 
 bool uri_begins_with_ipv6_host(struct slice rest)
 {
@@ -19,13 +21,20 @@ bool uri_begins_with_ipv6_host(struct slice rest)
     return inet_pton(AF_INET6, text, &address) == 1;
 }
 
-/* Returns true if `text` ends with "?password=" or "&password=", in any letter case. */
+/* Returns true if `text` ends with a query parameter's name and its `=`, and the name is that of a secret. */
 static bool ends_with_key(struct slice text)
 {
-    size_t size = sizeof key - 1;
-    if (text.size <= size) return false;
-    const uint8_t *start = text.data + text.size - size;
-    return (start[-1] == '?' || start[-1] == '&') && strncasecmp((const char *)start, key, size) == 0;
+    if (text.data[text.size - 1] != '=') return false;
+    size_t end = text.size - 1;
+    size_t start = end;
+    while (start && (isalnum(text.data[start - 1]) || text.data[start - 1] == '_' || text.data[start - 1] == '-'))
+        start--;
+    if (!start || (text.data[start - 1] != '?' && text.data[start - 1] != '&')) return false;
+    for (size_t i = 0; i < sizeof key_ends / sizeof key_ends[0]; i++) {
+        size_t size = strlen(key_ends[i]);
+        if (end - start >= size && !strncasecmp((const char *)text.data + end - size, key_ends[i], size)) return true;
+    }
+    return false;
 }
 
 /* `rest` follows the scheme. Either password may look like the start of the other, so a byte is hidden if it could

@@ -6,7 +6,8 @@
 
 #define SECRET_HIDDEN "***"
 
-/* Appends `text` with SECRET_HIDDEN in place of the user's password and of the query parameter `password`.
+/* Appends `text` with SECRET_HIDDEN in place of the user's password and of query parameters such as `password`,
+ * `access_token` and `api_key`.
  *
  * People write passwords with `@`, `/`, `?` or `#` without escaping them. So the URI is not parsed: everything from the
  * first colon after the scheme to the last `@` counts as the password. Text without "://" is appended unchanged. */

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "base/secret.h"
 #include "base/utf8.h"
 #include "config/config_internal.h"
 
@@ -19,7 +20,7 @@ void config_warn(struct config *c, const char *format, ...)
     }
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(c->warnings[c->warning_count++], sizeof c->warnings[0], format, arguments);
+    secret_vformat(c->warnings[c->warning_count++], sizeof c->warnings[0], format, arguments);
     va_end(arguments);
 }
 
@@ -166,7 +167,7 @@ static int take_other(struct config *c, const char *name, const char *value, con
 {
     const char *reason;
     if (!config_settled(name, value, &reason)) return tell_unused(c, name, where, err);
-    if (reason) return (int)err_set(err, ERR_INVALID, "%s: %s = %s: %s", where, name, value, reason);
+    if (reason) return (int)err_set(err, ERR_INVALID, "%s: %s = %s: %s", where, name, secret_shown(name, value), reason);
     return 0;
 }
 
@@ -175,7 +176,7 @@ static int assign(struct config *c, char *line, const char *where, struct err *e
     char space[32], renamed[CONFIG_TEXT_MAX];
     char *equals = strchr(line, '=');
     if (!equals || equals == line + strspn(line, " \t"))
-        return (int)err_set(err, ERR_FORMAT, "%s: expected `key = value`, found \"%.80s\"", where, line);
+        return (int)err_set(err, ERR_FORMAT, "%s: expected `key = value`", where); /* The line may be a password. */
     *equals = '\0';
     char *name = trim(line), *value = unquote(trim(equals + 1));
     if (!utf8_is_valid(slice_str(value)))

@@ -98,7 +98,8 @@ static int set_secret(struct config *c, const struct config_pair *secret, struct
             "%s: the value cannot be decrypted; check config_entry_decoder.passphrase, .cipher, .hash and .iterations",
             secret->name);
     char renamed[CONFIG_TEXT_MAX];
-    return config_set_key(c, config_find_key(config_other_name(secret->name, renamed)), secret->name, text, err);
+    if (!config_set_key(c, config_find_key(config_other_name(secret->name, renamed)), secret->name, text, err)) return 0;
+    return (int)err_set(err, ERR_INVALID, "%s: the decrypted value is not valid for this key", secret->name);
 }
 
 int config_secrets_read(struct config *c, struct err *err)

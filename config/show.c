@@ -1,15 +1,6 @@
 /* The configuration as it counts, key by key. */
+#include "base/secret.h"
 #include "config/config_internal.h"
-
-/* URIs have passwords in them, too, and so may URLs of servers that are asked. */
-static bool is_secret(const char *name, const char *value)
-{
-    const char *host = strstr(value, "://");
-    return config_ends_with(name, "password") || config_ends_with(name, "_pass") || config_ends_with(name, ".secret") ||
-           config_ends_with(name, "_secret") || config_ends_with(name, ".passphrase") || strstr(name, "uri") ||
-           strstr(name, "token_endpoint_params.") || (host && strchr(host, '@')) ||
-           (strstr(name, "signing_keys.") && strpbrk(value, "{\n"));
-}
 
 struct showing {
     void (*each)(void *arg, const char *name, const char *value);
@@ -18,7 +9,7 @@ struct showing {
 
 static void show(const struct showing *s, const char *name, const char *value)
 {
-    s->each(s->arg, name, *value && is_secret(name, value) ? "********" : value);
+    s->each(s->arg, name, secret_is_setting(name, value) ? "********" : value);
 }
 
 static void show_list(const struct showing *s, const struct config *c, const struct key *k)

@@ -4,11 +4,10 @@ import os
 import sys
 
 from . import commands
-from .cli import escape, formatters, options, values
+from .cli import escape, formatters, options, redact, values
 from .cli.call import Call
 from .cli.outcome import OK, SOFTWARE, USAGE, BadUsage, Failure, TimedOut, Unreachable
 from .client import local_nodes, target
-from .client.api import without_password
 
 INTERRUPTED = 130
 
@@ -35,6 +34,7 @@ def main(argv):
         return server.main(argv[1:])
     if tool not in commands.TOOLS:
         tool = commands.OWN_NAME
+    sys.stderr = redact.RedactedStream(sys.stderr)
     try:
         code = run(tool, argv[1:])
         sys.stdout.flush()
@@ -87,7 +87,7 @@ def run_command(tool, command, words):
         validate(call)
         return carry_out(call)
     except BadUsage as error:
-        given = " ".join(map(without_password, words))
+        given = redact.shown_arguments(words, command.name, command.usage)
         complain(f"Error (argument validation): {error.text}\nArguments given:\n\t{given}\n\n"
                  f"{formatters.bright('Usage')}\n\n{helping().usage_line(tool, command)}")
         return error.code
@@ -131,7 +131,7 @@ def carry_out(call):
     if call.command.banner and not call.quiet and call.formatter not in formatters.FOR_MACHINES:
         banner = call.command.banner(call)
         if banner:
-            print(escape.output(banner), flush=True)
+            print(escape.output(redact.hide_secrets(banner)), flush=True)
     explains = call.command.explains
     if call.option("dry-run") and not call.command.local and not (explains(call) if callable(explains) else explains):
         return OK

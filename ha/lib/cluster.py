@@ -94,6 +94,7 @@ class Cluster:
             state.update(witness=layout.witness, zones=layout.zones, server_zones=layout.server_zones())
             if layout.replicas:
                 state["settings"] = {"cluster.replicas": layout.replicas, **state["settings"]}
+        path.touch(mode=0o600)      # The settings may have passwords.
         path.write_text(json.dumps(state, indent=1) + "\n")
         secret = directory / "secret"
         if not secret.exists():

@@ -123,6 +123,7 @@ class Node:
         elif len(founders) > 1:
             lines += [f"cluster.peers.{peer.number} = {peer.host}:{peer.link_port}" for peer in founders]
         lines += [f"{key} = {self.expand(value)}" for key, value in self.cluster.node_settings().items()]
+        (self.dir / "warren.conf").touch(mode=0o600)    # The settings may have passwords.
         (self.dir / "warren.conf").write_text("\n".join(lines) + "\n")
 
     def start(self):

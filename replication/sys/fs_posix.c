@@ -36,7 +36,7 @@ struct file {
 static int posix_open(struct fs *fs, const char *path, int flags, struct file **out, struct err *err)
 {
     int how = (flags & FS_READ_ONLY ? O_RDONLY : O_RDWR) | (flags & FS_CREATE ? O_CREAT : 0) | (flags & FS_TRUNCATE ? O_TRUNC : 0);
-    int fd = open(path, how | O_CLOEXEC, 0640);
+    int fd = open(path, how | O_CLOEXEC, 0600); /* Messages, password hashes and links' passwords are in these files. */
     if (fd < 0) return (int)err_set_errno(err, errno, "open %s", path);
     struct file *f = mem_alloc(sizeof *f);
     f->fd = fd;

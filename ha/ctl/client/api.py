@@ -7,6 +7,7 @@ import time
 
 from ..cli import escape
 from ..cli.outcome import CONFIGURATION, Failure, Refused, TimedOut
+from ..cli.redact import without_password
 from .http_client import Connection
 
 # Where a request was made for something that the node's version does not offer.
@@ -23,11 +24,6 @@ def quote(text):
 def path_of(*parts):
     """/api/... of parts that are names."""
     return "/api/" + "/".join(quote(part) for part in parts)
-
-
-def without_password(url):
-    """Everything from the user's colon to the last @ counts as the password, escaped or not."""
-    return re.sub(r"^((?:\w+://)?[^:]*:).*@", r"\1***@", url, flags=re.DOTALL)
 
 
 def bare_token(text):

@@ -5,12 +5,12 @@ import dataclasses
 import fcntl
 import hashlib
 import json
-import os
 import pathlib
 import typing
 from collections.abc import Iterator
 
 from ..cli.outcome import CONFIGURATION, TEMPORARY, Failure
+from ..cli.private_file import write_private
 from ..cli.state_folder import state_folder
 
 THIS_NODE = "this-node"     # the name of the journal for --this-node
@@ -31,13 +31,8 @@ class Journal:
 
     def save(self) -> None:
         fields = {name: value for name, value in dataclasses.asdict(self).items() if name != "path"}
-        draft = self.path.with_suffix(".new")
         try:
-            with open(draft, "w", encoding="utf-8") as file:
-                json.dump(fields, file)
-                file.flush()
-                os.fsync(file.fileno())
-            draft.replace(self.path)
+            write_private(self.path, json.dumps(fields))
         except OSError as error:
             raise Failure(f"cannot write {self.path}: {error.strerror}", CONFIGURATION) from None
 

@@ -11,7 +11,8 @@ from ..cli.call import Call
 from ..cli.formatters import Report
 from ..cli.outcome import DATA, BadUsage, Failure
 from ..client import compatibility
-from ..client.api import Api, login_of, without_password
+from ..cli.redact import without_password
+from ..client.api import Api, login_of
 from ..commands import OWN, command
 from ..cutover import command as cutover_command
 from ..cutover.journal import Journal

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/secret.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/request/request.h"
 
@@ -29,7 +30,7 @@ void answer_bad(struct answer *a, const char *format, ...)
     char reason[1024];
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(reason, sizeof reason, format, arguments);
+    secret_vformat(reason, sizeof reason, format, arguments);
     va_end(arguments);
     answer_error(a, 400, "bad_request", reason);
 }

@@ -35,7 +35,7 @@ json_t *secrets_hide(const json_t *value)
 static bool is_hidden(const json_t *text)
 {
     const char *s = json_string_value(text);
-    return s && strstr(s, "://") && (strstr(s, ":" SECRET_HIDDEN "@") || strcasestr(s, "password=" SECRET_HIDDEN));
+    return s && strstr(s, "://") && (strstr(s, ":" SECRET_HIDDEN "@") || strstr(s, "=" SECRET_HIDDEN));
 }
 
 struct match {

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/secret.h"
 #include "node/access/auth/undecided.h"
 
 static const char *prefix_of(uint16_t code)
@@ -36,7 +37,7 @@ enum rule_result rule_refuse(struct refusal *refusal, uint16_t code, const char 
     va_list arguments;
     size_t size = (size_t)snprintf(refusal->text, sizeof refusal->text, "%s", prefix_of(code));
     va_start(arguments, format);
-    vsnprintf(refusal->text + size, sizeof refusal->text - size, format, arguments);
+    secret_vformat(refusal->text + size, sizeof refusal->text - size, format, arguments);
     va_end(arguments);
     refusal->code = code;
     return RULE_REFUSED;

@@ -3,7 +3,6 @@
 #include <limits.h>
 #include <openssl/rand.h>
 #include <stdio.h>
-#include <sys/stat.h>
 
 #include "base/mem.h"
 #include "node/system/logger/logger.h"
@@ -27,7 +26,6 @@ static void create(struct uri_seal *seal, const struct node_settings *settings, 
     for (size_t i = 0; i < sizeof bytes; i++) buf_printf(&text, "%02x", bytes[i]);
     buf_put_u8(&text, '\n');
     if (checked_file_write(fs_posix(), path, buf_slice(&text), &err)) warn(settings, &err);
-    else chmod(path, S_IRUSR | S_IWUSR);
     uri_seal_add_key(seal, buf_slice(&text));
     buf_close(&text);
 }

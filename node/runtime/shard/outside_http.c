@@ -2,6 +2,7 @@
 #include <ctype.h>
 #include <stdatomic.h>
 
+#include "base/log_format.h"
 #include "base/mem.h"
 #include "node/runtime/shard/node.h"
 #include "node/runtime/shard/outside_provider.h"
@@ -113,8 +114,8 @@ static void on_answer(void *arg, const struct fetch_answer *got)
     atomic_fetch_sub(&ask->pool->waiting, 1);
     for (size_t i = 0; i < said.size; i++) buf_put_u8(&tags, (uint8_t)tolower(said.data[i])); /* ADMINISTRATOR */
     if (!success)
-        snprintf(warning, sizeof warning, "auth http_failed path=%s status=%d error=\"%s\"", ask->path, got->status,
-                 fetch_is_success(got->status) ? "the reply is neither allow nor deny" : got->error);
+        log_format(warning, sizeof warning, "auth http_failed path=%s status=%d error=\"%s\"", ask->path, got->status,
+                   fetch_is_success(got->status) ? "the reply is neither allow nor deny" : got->error);
     outside_reply(ask->request, &(struct outside_result){.word = word,
                                                          .data = buf_slice(&tags),
                                                          .keep_ms = success ? ask->keep_ms : NO_ANSWER_KEPT_MS,

@@ -4,7 +4,6 @@
 
 #include "base/list.h"
 #include "base/mem.h"
-#include "base/uri_secrets.h"
 #include "node/system/fetch/http_transfer.h"
 
 struct job {
@@ -143,15 +142,12 @@ int fetch_once(const struct fetch_request *request, struct buf *body, struct err
     http_transfer_start(j->transfer, pool);
     struct http_transfer_result result = http_transfer_wait(j->transfer);
     bool is_permanent = result.is_untrusted || result.has_bad_files;
-    struct buf url = {0};
-    uri_hide_secrets(&url, slice_str(request->url));
-    buf_put_u8(&url, 0);
+    const char *url = request->url;
     int code = 0;
     if (fetch_is_success((int)result.status)) buf_put_slice(body, buf_slice(&j->body));
     else if (result.status)
-        code = (int)err_set(err, ERR_REFUSED, "%s: the server replied with HTTP status %ld", url.data, result.status);
-    else code = (int)err_set(err, is_permanent ? ERR_INVALID : ERR_IO, "%s: %s", url.data, result.detail);
-    buf_close(&url);
+        code = (int)err_set(err, ERR_REFUSED, "%s: the server replied with HTTP status %ld", url, result.status);
+    else code = (int)err_set(err, is_permanent ? ERR_INVALID : ERR_IO, "%s: %s", url, result.detail);
     job_destroy(j);
     http_pool_close(pool);
     return code;

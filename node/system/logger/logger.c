@@ -10,6 +10,7 @@
 
 #include "base/log_format.h"
 #include "base/mem.h"
+#include "base/secret.h"
 #include "node/system/logger/console.h"
 #include "node/system/logger/journal.h"
 #include "node/system/logger/writer.h"
@@ -259,9 +260,13 @@ void logger_line(struct logger *l, int level, int shard, const char *text)
     struct log_line line = {.level = level, .category = line_category(text), .shard = shard, .node = l->node};
     if (level < 0 || level > logger_get_level(l, line.category)) return;
     line.at_ms = clock_wall_ms();
-    line.text = text;
+    struct buf shown = {0};
+    secret_hide(&shown, slice_str(text), SECRET_IN_LINE); /* Not every line comes from log_format(). */
+    buf_put_u8(&shown, 0);
+    line.text = (const char *)shown.data;
     if (wants(l, OUTPUT_RECENT, &line)) keep(l, &line);
     if (!log_writer_put(l->writer, &line)) atomic_fetch_add(&l->dropped, 1);
+    buf_close(&shown);
 }
 
 void logger_printf(struct logger *l, int level, int shard, const char *format, ...)

@@ -26,6 +26,7 @@ static void passwords_are_hidden(void **state)
         {"amqps://host?PassWord=secret", "amqps://host?PassWord=***"},
         {"amqp://ann:12?password=34@host", "amqp://ann:***@***"},
         {"amqp://ann:s@e?password=c&r@host", "amqp://ann:***@host"},
+        {"https://host/user?api_key=secret&keyfile=k&X-Amz-Signature=secret", "https://host/user?api_key=***&keyfile=k&X-Amz-Signature=***"},
         {"amqp://[ann]:secret@host", "amqp://[ann]:***@host"},
         {"amqp://ann:secret@[::1]:5672", "amqp://ann:***@[::1]:5672"},
         {"amqp://[::1]:5672/a@b", "amqp://[::1]:5672/a@b"},

@@ -204,7 +204,7 @@ static void an_assignment_of_the_command_line_goes_over_the_file(void **state)
     assert_int_equal(c->heartbeat, 9);
     assert_string_equal(c->management_tcp, "");
     assert_int_equal(config_set(c, "heartbeat", &err), ERR_FORMAT);
-    assert_string_equal(err.text, "--set: expected `key = value`, found \"heartbeat\"");
+    assert_string_equal(err.text, "--set: expected `key = value`");
     assert_int_equal(config_set(c, "heartbeat=often", &err), ERR_INVALID);
     assert_string_equal(
         err.text, "--set: heartbeat = often: expected an integer (a size can end in KB, MB, GB, KiB, MiB or GiB)");
@@ -351,9 +351,9 @@ static void lines_that_are_no_assignments_are_refused(void **state)
 {
     (void)state;
     char *line = mem_alloc(2 * CONFIG_TEXT_MAX);
-    refused("heartbeat 30", ERR_FORMAT, "file:1: expected `key = value`, found \"heartbeat 30\"");
-    refused(" = 30", ERR_FORMAT, "file:1: expected `key = value`, found \"= 30\"");
-    refused("# fine\n[section]\n", ERR_FORMAT, "file:2: expected `key = value`, found \"[section]\"");
+    refused("heartbeat 30", ERR_FORMAT, "file:1: expected `key = value`");
+    refused(" = 30", ERR_FORMAT, "file:1: expected `key = value`");
+    refused("# fine\n[section]\n", ERR_FORMAT, "file:2: expected `key = value`");
     memset(line, 'k', CONFIG_TEXT_MAX);
     strcpy(line + CONFIG_TEXT_MAX, " = 1");
     refused(line, ERR_FORMAT, "file:1: the key is longer than 255 bytes");

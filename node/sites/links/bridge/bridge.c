@@ -1,6 +1,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/secret.h"
 #include "base/u64.h"
 #include "node/formats/message/table.h"
 #include "node/sites/links/bridge/bridge_internal.h"
@@ -84,7 +85,7 @@ void bridge_fail(struct bridge *l, const char *format, ...)
     if (l->failed || l->state == BRIDGE_FINISHED) return;
     l->failed = true;
     va_start(arguments, format);
-    vsnprintf(l->reason, sizeof l->reason, format, arguments);
+    secret_vformat(l->reason, sizeof l->reason, format, arguments);
     va_end(arguments);
 }
 
