@@ -223,15 +223,9 @@ add_custom_command(OUTPUT ${PROJECT_BINARY_DIR}/page_files.c DEPENDS ${page}
             -P ${PROJECT_SOURCE_DIR}/node/http/page/embed.cmake)
 target_sources(node_http_api PRIVATE ${PROJECT_BINARY_DIR}/page_files.c)
 
-# The extension (router/extension.h). Nothing refers to its hooks, so a linker would not take them from an archive.
-warren_room(node/migration/link LINK node_sites_links_bridge)
-file(GLOB migration_hooks CONFIGURE_DEPENDS node/migration/*.c)
-add_library(node_migration OBJECT ${migration_hooks})
-target_link_libraries(node_migration PUBLIC node_migration_link node_protocols_rules node_queue_port)
-
 if(EXISTS ${PROJECT_SOURCE_DIR}/node/main.c)
     add_executable(warrend node/main.c)
-    target_link_libraries(warrend node_migration node_runtime_link_runner node_http node_runtime_start)
+    target_link_libraries(warrend node_runtime_link_runner node_http node_runtime_start)
 endif()
 
 include(ha/deploy/install.cmake)

@@ -5,11 +5,11 @@
 #include "base/field_table.h"
 #include "router/compatibility.h"
 #include "router/dead_letter_queue.h"
-#include "router/extension.h"
 #include "router/jms.h"
 #include "router/json.h"
 #include "router/kafka_settings.h"
 #include "router/members.h"
+#include "router/migration_vhost.h"
 #include "router/pattern.h"
 #include "router/policy_alternates.h"
 #include "router/queue_defaults.h"
@@ -287,7 +287,7 @@ void policy_of_queue(const struct topology *t, const struct queue_record *queue,
         if (slice_is(type.bytes, "quorum")) target = QUORUM_QUEUES;
         if (slice_is(type.bytes, "stream")) target = STREAMS;
     }
-    if (topology_is_reply_queue(queue->name) || extension_ignores_policies(queue->name)) *m = (struct policy_match){0};
+    if (topology_is_reply_queue(queue->name) || migration_holds_queue(t, queue->name)) *m = (struct policy_match){0};
     else match(t, queue->vhost, queue->name, target, queue, m);
 }
 

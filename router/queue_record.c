@@ -1,6 +1,5 @@
 /* The list of queues: declare, delete, and what goes with an owner. */
 #include "base/split.h"
-#include "router/extension.h"
 #include "router/creator.h"
 #include "router/handover.h"
 #include "router/legacy.h"
@@ -33,7 +32,6 @@ struct queue_entry *queue_create(struct topology *t, struct vhost *v, const stru
     q->base.is_log = queue_arguments_of_log(what->arguments);
     q->creator = slice_keep(creator);
     q->vhost = v;
-    q->is_proxy = extension_resolve_proxy(&(struct slice){what->name.data, what->name.size});
     q->era = t->era;
     list_init(&q->to);
     list_init(&q->owned_link);

@@ -3,7 +3,6 @@
 #include "router/registry.h"
 
 #include "router/cluster_identity.h"
-#include "router/extension.h"
 #include "router/kafka_topic.h"
 #include "router/members.h"
 #include "router/members_internal.h"
@@ -51,11 +50,6 @@ static bool item_of(const struct topology_command *c, struct registry_item *item
 static bool is_policy(enum registry_kind kind)
 {
     return kind == REGISTRY_POLICY || kind == REGISTRY_OPERATOR_POLICY;
-}
-
-static bool is_extension_setting(const struct registry_item *item)
-{
-    return topology_extension.vhost && topology_extension.changes_settings(item);
 }
 
 static bool is_topic_config(const struct registry_item *item)
@@ -112,7 +106,7 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
     if (is_policy(item.kind) && withheld_policy_release(t, &item)) changes_policy = true;
     if (changes_policy) custody_note_policy_set(t, item.vhost, item.value);
     registry_put(t, &item);
-    if (changes_policy || ((r->created || new_words) && is_extension_setting(&item))) policy_changed(t);
+    if (changes_policy) policy_changed(t);
 }
 
 static void not_there(struct topology_result *r, const struct registry_item *item)
@@ -174,8 +168,7 @@ void registry_clear(struct topology *t, const struct topology_command *c, bool c
     if (is_policy(key.kind) || is_topic_config(&key)) custody_note_policy_change(t, key.vhost);
     if (is_policy(key.kind)) withheld_policy_release(t, &key);
     registry_remove(t, &key);
-    if (is_policy(key.kind) || is_topic_config(&key) || key.kind == REGISTRY_VHOST || is_extension_setting(&key))
-        policy_changed(t);
+    if (is_policy(key.kind) || is_topic_config(&key) || key.kind == REGISTRY_VHOST) policy_changed(t);
 }
 
 void registry_seed(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)

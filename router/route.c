@@ -5,7 +5,6 @@
 
 #include "base/split.h"
 #include "base/table_index.h"
-#include "router/extension.h"
 #include "router/federation.h"
 #include "router/policy_alternates.h"
 #include "router/route_limit.h"
@@ -19,7 +18,6 @@ struct walk {
     const struct route_query *query;
     size_t found;  /* destinations of the exchange at hand: none means its alternate */
     bool windowed; /* a window lies before it */
-    bool has_proxy; /* A binding has led to a proxy queue (extension.h). */
     struct table_index headers;
     int64_t *steps_left;
     struct route_progress *progress; /* It may be NULL. */
@@ -99,20 +97,6 @@ static void sort_and_unite(struct route *r)
     r->count = to;
 }
 
-/* The extension moves the messages of a proxy and of its real queue into one queue, which would get both copies. */
-static void drop_needless_proxies(const struct topology *t, const struct vhost *v, struct route *r)
-{
-    for (size_t i = r->count; i-- > 0;) {
-        struct slice name = topology_queue_by_id(t, r->targets[i].queue)->name;
-        const struct queue_entry *real = extension_resolve_proxy(&name) ? map_str_get(&v->queues, name) : NULL;
-        if (!real) continue;
-        struct route_target wanted = {.group = real->base.group, .queue = real->base.id};
-        if (!bsearch(&wanted, r->targets, r->count, sizeof wanted, by_group_and_id)) continue;
-        r->count--;
-        memmove(&r->targets[i], &r->targets[i + 1], (r->count - i) * sizeof wanted);
-    }
-}
-
 static void add_store(struct route *r, struct route_store store)
 {
     for (size_t i = 0; i < r->store_count; i++)
@@ -163,7 +147,6 @@ static void take(struct walk *w, struct binding_record *b)
 {
     if (b->selector && !is_selected(w, b->selector)) return;
     w->found++;
-    w->has_proxy |= b->to_queue && b->to_queue->is_proxy;
     if (b->to_queue) append(w->route, &b->to_queue->base, w->windowed);
     else visit_later(w, b->to_exchange);
 }
@@ -309,7 +292,6 @@ bool route_continue(struct topology *t, const struct route_query *query, struct 
     while (t->pending_count) visit(&w, t->pending[--t->pending_count]);
     table_index_close(&w.headers);
     sort_and_unite(route);
-    if (w.has_proxy && extension_is_active(t)) drop_needless_proxies(t, v, route);
     return true;
 }
 

@@ -1,5 +1,4 @@
 /* The topology's life, lookups and walks. */
-#include "router/extension.h"
 #include "router/handover.h"
 #include "router/kafka_config.h"
 #include "router/site.h"
@@ -186,13 +185,6 @@ void topology_apply(struct topology *t, uint64_t index, const struct topology_co
     if (c->type != TOPOLOGY_SET || index != t->index) t->policy_run.vhost = NULL;
     carry_out(t, c, true, result);
     if (!result->reply_code && t->policy_version != policies) t->policy_index = index;
-    if (!result->reply_code && result->created && c->type == TOPOLOGY_BIND)
-        vhost_find(t, c->vhost)->binding_index = index;
-    if (!result->reply_code && c->type == TOPOLOGY_SET && topology_extension.vhost) {
-        uint64_t id = topology_extension.announced_queue(c);
-        struct queue_entry *q = id ? map_u64_get(&t->queues_by_id, id) : NULL;
-        if (q) q->announcement_index = q->vhost->binding_index = index;
-    }
     if (!result->reply_code) t->index = index;
 }
 
@@ -228,18 +220,6 @@ const struct exchange *topology_exchange(const struct topology *t, struct slice 
     struct vhost *v = vhost_find(t, vhost);
     struct exchange_record *x = v ? map_str_get(&v->exchanges, name) : NULL;
     return x ? &x->base : NULL;
-}
-
-uint64_t topology_binding_index(const struct topology *t, struct slice vhost)
-{
-    const struct vhost *v = vhost_find(t, vhost);
-    return v ? v->binding_index : 0;
-}
-
-uint64_t topology_announcement_index(const struct topology *t, uint64_t queue)
-{
-    const struct queue_entry *q = map_u64_get(&t->queues_by_id, queue);
-    return q ? q->announcement_index : 0;
 }
 
 uint64_t topology_policy_index(const struct topology *t)

@@ -74,8 +74,6 @@ struct queue_entry {
     struct queue_record base;
     struct vhost *vhost;
     uint64_t era;           /* lives.c: the last one that it was declared in */
-    uint64_t announcement_index; /* Not state: topology_announcement_index(). */
-    bool is_proxy;          /* by its name (extension.h) */
     struct slice creator;   /* owned; see creator.h */
     struct list to;         /* binding_record.destination_link */
     struct list owned_link; /* topology.owned, for exclusive ones */
@@ -101,7 +99,6 @@ struct vhost {
     uint64_t serial;
     struct map_str exchanges, queues, bindings;
     size_t reply_queues; /* among its queues */
-    uint64_t binding_index; /* Not state: topology_binding_index(). */
     struct footprint footprint;
 };
 

@@ -2,14 +2,12 @@
 #ifndef WARREN_ROUTER_VHOST_QUOTA_H
 #define WARREN_ROUTER_VHOST_QUOTA_H
 
-#include "router/extension.h"
+#include "router/registry.h"
 
 /* The reasons that blocked connections get. A vhost that is far above its quota also loses the exceptions to the block. */
 #define VHOST_QUOTA_REACHED "the vhost has reached its storage quota"
 #define VHOST_QUOTA_FAR_ABOVE "the vhost is far above its storage quota"
 #define VHOST_QUOTA_MEMORY "low on memory: the vhost has too many queues with a backlog" /* It needs no quota. */
-/* This one is only for the connections that publish to a full outbox. */
-#define VHOST_QUOTA_OUTBOX (topology_extension.vhost ? topology_extension.outbox_reason : "")
 
 /* Both take the reason for which publishers are blocked, which may be NULL. */
 static inline bool vhost_quota_is_far_above(const char *reason)
@@ -19,8 +17,7 @@ static inline bool vhost_quota_is_far_above(const char *reason)
 
 static inline bool vhost_quota_is_reason(const char *reason)
 {
-    return reason && (!strcmp(reason, VHOST_QUOTA_REACHED) || !strcmp(reason, VHOST_QUOTA_OUTBOX) ||
-                      !strcmp(reason, VHOST_QUOTA_MEMORY) || vhost_quota_is_far_above(reason));
+    return reason && (!strcmp(reason, VHOST_QUOTA_REACHED) || !strcmp(reason, VHOST_QUOTA_MEMORY) || vhost_quota_is_far_above(reason));
 }
 
 #define VHOST_QUOTA_LIMIT "max-storage-bytes"

@@ -37,7 +37,7 @@ foreach(source ${unit_tests})
     if(room MATCHES "^(replication/|node/(queue/machine|queue/cleaner|queue/leader|runtime/engine|sites/standby)$)") # they write files: the simulator's disk can crash
         target_link_libraries(${target} sim_disk)
     endif()
-    if(room MATCHES "^node/(sites/links/|migration/|runtime/link_runner|protocols/(stomp|amqp10/session))") # They use the AMQP 0-9-1 session or its harness.
+    if(room MATCHES "^node/(sites/links/|runtime/link_runner|protocols/(stomp|amqp10/session))") # They use the AMQP 0-9-1 session or its harness.
         target_link_libraries(${target} node_protocols_amqp_session)
     endif()
     if(room STREQUAL node/protocols/kafka/session) # It shares the fixture of STOMP's tests.

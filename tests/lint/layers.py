@@ -1,15 +1,12 @@
 #!/usr/bin/env python3
-"""Checks that each source folder includes only itself and the folders below it (docs/internals/architecture.md), and that the
-core does not know the migration bridge."""
+"""Checks that each source folder includes only itself and the folders below it (docs/internals/architecture.md)."""
 import pathlib
 import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 LAYERS = ["base/", "config/", "router/", "replication/", "node/system/", "node/formats/", "node/access/", "node/queue/",
-          "node/protocols/", "node/cluster/", "node/sites/", "node/runtime/", "node/http/", "node/main.c", "node/migration/"]
-CORE = ["router", "node/formats", "node/queue", "node/protocols/rules"]
-BRIDGE_NAME = re.compile("migrat", re.IGNORECASE)
+          "node/protocols/", "node/cluster/", "node/sites/", "node/runtime/", "node/http/", "node/main.c"]
 
 
 def layer_of(name: str) -> int:
@@ -24,8 +21,6 @@ def main() -> int:
                 for top in sorted({layer.split("/")[0] for layer in LAYERS}) for source in sorted((ROOT / top).rglob("*.[ch]"))
                 for header in re.findall(r'^#include "(.*?)"', source.read_text(), re.MULTILINE)
                 if layer_of(header) > layer_of(str(source.relative_to(ROOT)))]
-    findings += [f"{source.relative_to(ROOT)} mentions the migration; use a hook of router/extension.h"
-                 for folder in CORE for source in sorted((ROOT / folder).rglob("*.[ch]")) if BRIDGE_NAME.search(source.read_text())]
     print(*findings, sep="\n")
     return int(bool(findings))
 

@@ -41,10 +41,9 @@ add_executable(warren-pair-sim ${pair_sim_sources})
 target_link_libraries(warren-pair-sim sim_swarm sim_cluster node_sites_archive_replay node_sites_site_link)
 
 # The shipped links, without the node/runtime/shard that their library depends on: links/host.c takes its place.
-# links/migration/management.c replaces node/system/fetch.
-file(GLOB link_sim_sources CONFIGURE_DEPENDS links/*.c links/migration/*.c ${PROJECT_SOURCE_DIR}/node/runtime/link_runner/*.c)
+file(GLOB link_sim_sources CONFIGURE_DEPENDS links/*.c ${PROJECT_SOURCE_DIR}/node/runtime/link_runner/*.c)
 add_executable(warren-link-sim ${link_sim_sources})
-target_link_libraries(warren-link-sim sim_cluster node_migration node_sites_links_shovel node_sites_links_federation node_protocols_amqp10_session node_system_net config)
+target_link_libraries(warren-link-sim sim_cluster node_sites_links_shovel node_sites_links_federation node_protocols_amqp10_session node_system_net config)
 foreach(call socket socketpair connect send recv setsockopt getsockopt ioctl close clock_gettime nanosleep) # links/syscalls.c
     target_link_options(warren-link-sim PRIVATE LINKER:--wrap=${call})
 endforeach()
@@ -78,7 +77,6 @@ sim_seeds(pair-transactions 1 2 20 warren-pair-sim --transactions)
 sim_seeds(queue-moves 11 20 100 warren-sim --swarm --queue-moves)
 sim_seeds(wipes 1 4 8 warren-sim --swarm --wipes 20)
 sim_seeds(links 1 50 100 warren-link-sim)
-sim_seeds(migration 1 15 100 warren-link-sim --scenario migration)
 sim_seeds(pair 1 12 25 warren-pair-sim)
 warren_test(sim/pair-switchover-extended warren-pair-sim --seeds 75-75) # One is called off, and a restore crosses one.
 warren_test(sim/pair-routine-extended warren-pair-sim --seeds 18-18) # Many switchovers leave no gap in the archive.

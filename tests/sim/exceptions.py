@@ -19,7 +19,7 @@ KINDS = {   # The columns with counts, and the tests whose seeds belong to each.
     "witness": "witness",
     "salvage": "salvage",
     "pair": "pair(-amqp10|-mqtt|-kafka|-transactions)?",
-    "links": "links|migration",
+    "links": "links",
     "disks": "",    # The tests run these courses for less time than a soak does.
 }
 COLUMNS = ("name", "effect", "basis", *KINDS)

@@ -375,7 +375,6 @@ struct sim_node *node_create(struct world *w, uint8_t id)
     return n;
 }
 
-enum { SMALL_OUTBOX_BYTES = 1 }; /* Any waiting message fills it, so that its publisher is blocked. */
 
 static uint64_t pace_bytes(const struct world *w)
 {
@@ -420,7 +419,6 @@ static void create_engine(struct sim_shard *s)
         .session = &w->session,
         .open_to_all = true,
         .pace_bytes = pace_bytes(w),
-        .outbox_bytes = SMALL_OUTBOX_BYTES,
         .election_timeout_ms = 500,
         .heartbeat_ms = 100,
         .node_timeout_ms = 8000,

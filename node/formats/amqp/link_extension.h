@@ -23,9 +23,6 @@
  * in a header of the same name. */
 #define AMQP_LINK_ENVELOPE "x-warren-envelope"
 
-/* With this argument of a passive queue.declare, a link of the node itself can count an exclusive queue. */
-#define AMQP_LINK_COUNT "x-warren-count"
-
 /* An argument of a passive queue.declare. For a stream, the reply's queue name is AMQP_LINK_STREAM_REPLY, followed by
  * the stream's ID and its next offset in hexadecimal. The numbers of its fork point and its restart point may follow
  * (node/queue/machine/fork_point.h). With AMQP_LINK_REPLAYS, an ordinary queue's replay log counts as a stream. */

@@ -12,7 +12,6 @@
 #include "node/protocols/amqp10/session/address.h"
 #include "node/sites/links/client/uri.h"
 #include "node/sites/links/federation/upstream.h"
-#include "router/extension.h"
 #include "router/json.h"
 #include "router/link_owner.h"
 #include "router/members.h"
@@ -198,9 +197,6 @@ static void find_matches(struct shard *s, void *arg)
         if (!m->more || !slice_equal(q ? q->vhost : x->vhost, m->vhost)) continue;
         struct slice name = q ? q->name : x->name;
         if (!name.size || topology_is_reply_queue(name) || !pattern_matches(m->pattern, name)) continue;
-        /* A proxy has only the messages of the queue that it stands for. */
-        if (q && extension_ignores_policies(name)) continue;
-        if (q && extension_is_active(t)) extension_resolve_proxy(&name);
         if (q && m->wants_dead_letter_exchanges &&
             !amqp_table_find_string(q->arguments, "x-dead-letter-exchange", &name))
             continue;

@@ -23,7 +23,6 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/queue/port/events.h"
-#include "router/extension.h"
 #include "router/internal_state.h"
 #include "router/json.h"
 #include "router/link_owner.h"
@@ -205,8 +204,6 @@ static void import_parameter(struct import *i, const json_t *o)
         set(i, "operator policy", (struct item_name){REGISTRY_OPERATOR_POLICY, vhost, name, {0}}, policy_value(value));
     else if (slice_is(component, "policy"))
         set(i, "policy", (struct item_name){REGISTRY_POLICY, vhost, name, {0}}, policy_value(value));
-    else if (extension_is_link_component(component) && !extension_owns_vhost(vhost))
-        report(i, "parameter", name, topology_extension.link_refusal);
     else
         set_parameter(i, (struct item_name){REGISTRY_PARAMETER, vhost, component, name},
                       parameter_value(component, value), json_text(o, "owner"));

@@ -63,7 +63,7 @@ const SHOVELS = context => [
                           context.redraw();
                       }),
                       " ",
-                      s.type !== "migration" && context.may.changePolicies(s.vhost) && button(
+                      context.may.changePolicies(s.vhost) && button(
                           "Delete",
                           async () => {
                               await call("DELETE", path("parameters", "shovel", s.vhost, s.name));

@@ -17,7 +17,7 @@
 #include "node/http/state/majority.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
-#include "router/extension.h"
+#include "router/migration_vhost.h"
 
 static const struct sockaddr *address_of(const struct request *r)
 {
@@ -185,7 +185,7 @@ static bool only_looks(const struct request *r)
 bool caller_sees(struct request *r, struct slice vhost)
 {
     if (caller_has(r, only_looks(r) ? TAG_MONITORING : TAG_ADMINISTRATOR)) return true;
-    if (extension_owns_vhost(vhost)) return false;
+    if (slice_is(vhost, MIGRATION_VHOST)) return false;
     if (r->caller.identity.authz != AUTH_BACKEND_INTERNAL) return backend_lets_in(r, vhost);
     if (!r->caller.vhosts) learn_vhosts(r);
     return json_object_getn(r->caller.vhosts, (const char *)vhost.data, vhost.size) != NULL;

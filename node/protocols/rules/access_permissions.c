@@ -2,7 +2,7 @@
 #include "base/split.h"
 #include "node/protocols/rules/access_internal.h"
 #include "router/dead_letter_queue.h"
-#include "router/extension.h"
+#include "router/migration_vhost.h"
 
 static const char *const permission_names[AUTH_PERMISSION_COUNT] = {"configure", "write", "read"};
 
@@ -27,20 +27,13 @@ unsigned access_tags(const struct principal *p)
     return access_is_registry_user(&p->identity) ? tags | auth_tags(access_auth(p), access_user(p)) : tags;
 }
 
-/* The extension's queues can have the messages of all topics, and of other clients' exclusive queues. Whoever could bind
- * or delete one could also add or discard such messages. */
-static bool is_reserved(const struct principal *p, struct slice queue)
-{
-    return topology_extension.vhost && split_begins(queue, topology_extension.queue_prefix) &&
-           extension_is_active(access_topology(p)) && !(access_tags(p) & AUTH_TAG_ADMINISTRATOR);
-}
-
 static enum auth_word may_use(struct principal *p, enum auth_permission permission, enum resource_kind kind,
                               struct slice name)
 {
     if (p->kind == PRINCIPAL_NODE) return AUTH_YES;
     if (kind == RESOURCE_QUEUE) name = dead_letter_queue_source(name);
-    if (kind == RESOURCE_QUEUE && is_reserved(p, name)) return AUTH_NO;
+    if (kind == RESOURCE_QUEUE && migration_holds_queue(access_topology(p), name) && !(access_tags(p) & AUTH_TAG_ADMINISTRATOR))
+        return AUTH_NO;
     return authorizer(p)->may_use(p, permission, kind, name);
 }
 

@@ -6,7 +6,6 @@
 #include "node/protocols/rules/object_budget.h"
 #include "router/cluster_settings.h"
 #include "router/dead_letter_queue.h"
-#include "router/extension.h"
 #include "router/policy.h"
 #include "router/queue_arguments.h"
 #include "router/queue_defaults.h"
@@ -236,21 +235,11 @@ static enum rule_result plan_existing(struct principal *p, struct declare_plan *
     return RULE_DONE;
 }
 
-/* Some senders declare their destination, which is a proxy if the extension has replaced a reply address. */
-static struct slice name_for_permission(const struct principal *p, struct slice name)
-{
-    struct slice real = name;
-    const struct topology *t = access_topology(p);
-    /* Without a parameter, the extension has no link, and only its vhost is left. */
-    bool is_proxy = extension_resolve_proxy(&real) && extension_is_active(t) && registry_count(t, REGISTRY_PARAMETER);
-    return is_proxy && !(access_tags(p) & AUTH_TAG_ADMINISTRATOR) && look_up(p, name) ? real : name;
-}
-
 static enum rule_result plan_named(struct principal *p, const struct queue_request *request, struct declare_plan *plan,
                                    struct refusal *refusal)
 {
     struct topology_command *c = &plan->command;
-    enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, name_for_permission(p, c->name), refusal);
+    enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, c->name, refusal);
     if (result != RULE_DONE) return result;
     c->durable = request->durable && !request->exclusive; /* An exclusive queue ends with its connection. */
     c->exclusive = request->exclusive;

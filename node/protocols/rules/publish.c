@@ -23,10 +23,6 @@ struct publish_cache {
     struct cached_name exchange, routing_key, mqtt_topic;
     struct route route;
     uint64_t random; /* 0: not drawn yet. */
-
-    uint64_t tap_version;           /* of the topology for which `tap` is valid */
-    const struct queue_record *tap; /* from publish_extension.tap_of() */
-    bool is_replay;                 /* The extension has planned the last message. */
 };
 
 static inline bool name_is(const struct cached_name *cached, struct slice name)
@@ -215,16 +211,6 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
     return RULE_DONE;
 }
 
-static void route_to_fallback(struct publisher *publisher, const struct publish_request *request, struct amqp_marks *marks)
-{
-    const struct queue_record *queue =
-        publish_extension.fallback_of ? publish_extension.fallback_of(publisher->principal, request) : NULL;
-    if (!queue) return;
-    route_add_queue(&publisher->cache->route, queue);
-    publisher->cache->topology_version = 0;
-    if (marks) marks->producer.size = 0; /* That queue would take a message for a second destination as a duplicate. */
-}
-
 /* RabbitMQ's plugin delivers such a message at once, which would silently ignore the header. */
 static enum rule_result check_delay(const struct route *route, const struct amqp_marks *marks, struct refusal *refusal)
 {
@@ -261,11 +247,8 @@ static enum rule_result prepare_routed(struct publisher *publisher, const struct
     const struct amqp_properties_brief *brief = request->brief;
     uint64_t ttl_ms = UINT64_MAX;
     if (!publisher->cache) publisher->cache = mem_zalloc(sizeof *publisher->cache);
-    publisher->cache->is_replay = false;
     enum rule_result result = check_permissions(publisher, request, now_ms, refusal);
     if (result == RULE_DONE) result = find_route(publisher, request, marks, refusal);
-    if (result == RULE_DONE && !request->exchange.size && route_goes_nowhere(&publisher->cache->route))
-        route_to_fallback(publisher, request, marks);
     if (result == RULE_DONE && (brief->flags & PUBLISH_INSPECTED_PROPERTIES))
         result = publish_check_properties(publisher->principal, request, &ttl_ms, refusal);
     if (result == RULE_DONE) result = check_delay(&publisher->cache->route, marks, refusal);
@@ -284,7 +267,6 @@ static enum rule_result prepare_routed(struct publisher *publisher, const struct
                     .half = NULL,
                     .space = request->space},
         .mandatory = request->mandatory,
-        .onward_route = NULL,
     };
     return RULE_DONE;
 }
@@ -300,23 +282,10 @@ static enum rule_result prepare_half_decision(const struct principal *p, const s
     return publish_check_reply_to(request, refusal);
 }
 
-static enum rule_result prepare_replay(struct publisher *publisher, const struct publish_request *request,
-                                       struct publish_plan *plan)
-{
-    if (!publisher->cache) publisher->cache = mem_zalloc(sizeof *publisher->cache);
-    publisher->cache->topology_version = 0;
-    publisher->cache->is_replay = true;
-    *plan = (struct publish_plan){.half.verb = AMQP_HALF_NONE};
-    return publish_extension.replay(publisher->principal, request, &publisher->cache->route, &plan->message);
-}
-
 enum rule_result publish_prepare(struct publisher *publisher, const struct publish_request *request, uint64_t now_ms,
                                  struct publish_plan *plan, struct refusal *refusal)
 {
     struct principal *p = publisher->principal;
-    if (p->kind == PRINCIPAL_NODE && publish_extension.replay &&
-        slice_equal(request->exchange, publish_extension.replay_exchange))
-        return prepare_replay(publisher, request, plan);
     struct slice headers = request->brief->headers;
     struct amqp_marks *marks = headers.size && amqp_marks_find(headers, &plan->marks) ? &plan->marks : NULL;
     enum rule_result result = RULE_DONE;
@@ -390,40 +359,15 @@ unsigned publish_send_to_groups(struct publisher *publisher, const struct outgoi
     return groups;
 }
 
-static void copy_to_tap(struct publisher *publisher, const struct outgoing *message)
-{
-    struct publish_cache *cache = publisher->cache;
-    const struct topology *topology = access_topology(publisher->principal);
-    if (cache->tap_version != topology_version(topology)) {
-        cache->tap_version = topology_version(topology);
-        cache->tap = publish_extension.tap_of ? publish_extension.tap_of(topology, access_vhost(publisher->principal)) : NULL;
-    }
-    if (!cache->tap) return;
-    struct outgoing routed = *message;
-    if (message->onward_route) routed.route = message->onward_route;
-    /* The message of a transaction has a copy of the route that was found when it arrived. */
-    publish_extension.copy(publisher, cache->tap, &routed, routed.route == &cache->route ? topology_index(topology) : 0);
-}
-
-/* The message was counted and traced when it was first published. */
-static bool send_replay(struct publisher *publisher, const struct outgoing *message, uint64_t now_ms)
-{
-    uint64_t tag = confirms_add(&publisher->confirms, now_ms, (uint32_t)message->publish.content.body.size, 0, false);
-    unsigned groups = message->route->count ? publish_send_to_groups(publisher, message, tag) : 0;
-    return tag && confirms_expect(&publisher->confirms, tag, groups);
-}
-
 bool publish_send(struct publisher *publisher, const struct outgoing *message, uint64_t now_ms)
 {
     const struct route *route = message->route;
-    if (publisher->cache && publisher->cache->is_replay) return send_replay(publisher, message, now_ms);
     uint16_t exchange = count_publish(publisher, message);
     uint64_t tag = 0;
     if (!publisher->holds)
         tag = confirms_add(&publisher->confirms, now_ms, (uint32_t)message->publish.content.body.size, exchange,
                            message->publish.half != NULL);
     unsigned groups = route->count || route->store_count ? publish_send_to_groups(publisher, message, tag) : 0;
-    if (publisher->cache && message->publish.content.exchange.size) copy_to_tap(publisher, message);
     if (publisher->principal->traced) publish_trace(publisher, message); /* That copy is no part of a transaction. */
     if (route_goes_nowhere(route)) count_unroutable(publisher, exchange, message->mandatory);
     return tag && confirms_expect(&publisher->confirms, tag, groups);

@@ -54,7 +54,6 @@ struct outgoing {
     const struct route *route;
     struct publish publish;
     bool mandatory;
-    const struct route *onward_route; /* If `route` leads to a store that forwards it at once: where it would go now. */
 };
 
 /* The result of publish_prepare(). `message` borrows from the other members, from the request and from the publisher,

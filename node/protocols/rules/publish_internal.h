@@ -20,25 +20,6 @@ enum rule_result publish_find_route(struct principal *p, const struct route_quer
 /* Returns the number of groups that have got the message. It joins the publisher's transaction, if there is one. */
 unsigned publish_send_to_groups(struct publisher *publisher, const struct outgoing *message, uint64_t tag);
 
-/* --- Hooks (router/extension.h) --- */
-
-struct publish_extension {
-    /* Returns the queue for a message to the default exchange that has no route, or NULL. */
-    const struct queue_record *(*fallback_of)(const struct principal *p, const struct publish_request *request);
-    /* Returns the queue for copies of what is published to the vhost's other exchanges, or NULL. It is asked again when the
-     * topology changes. */
-    const struct queue_record *(*tap_of)(const struct topology *t, struct slice vhost);
-    /* May send such a copy. The publisher's confirm does not wait for it. The message was routed by a topology with at
-     * least this `index`. */
-    void (*copy)(struct publisher *publisher, const struct queue_record *tap, const struct outgoing *message, uint64_t index);
-    /* Plans what the node's own clients publish to `replay_exchange`, which is not checked, counted or traced. `message`
-     * borrows from `route` and from the request. */
-    enum rule_result (*replay)(struct principal *p, const struct publish_request *request, struct route *route,
-                               struct outgoing *message);
-    struct slice replay_exchange;
-};
-extern const struct publish_extension publish_extension;
-
 /* --- publish_properties.c --- */
 
 /* A message with none of these properties has nothing to be checked or rewritten. */

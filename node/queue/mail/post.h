@@ -64,7 +64,6 @@ struct broker_params {
     bool open_to_all;                 /* no users: for the simulator */
     const struct membership_params *membership;
     uint64_t pace_bytes; /* on their way to a node without an answer (node/queue/port/pace.h); 0: as many as usual */
-    uint64_t outbox_bytes; /* the quota of an outbox (node/queue/port/quota.h); 0: as usual */
     uint64_t bulk_bytes; /* a delivery above this is large (node/queue/leader/bulk.c); 0: as usual */
     uint64_t cleaner_bytes; /* the memory of the cleaner (node/queue/leader/cleaner.h); 0: its share of the watermark */
     struct bulk_memory *bulk_memory; /* in which clients' large bodies are gathered; may be NULL */

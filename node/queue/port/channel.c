@@ -259,11 +259,7 @@ static void charge_share(struct port *p, const struct publish *m, const struct p
 {
     enum { LOOKUP_FROM_BYTES = 256 };
     uint64_t bytes = m->content.body.size + m->content.properties.size;
-    if (p->broker->ports->quotas) {
-        quota_charge(p->channel->connection, share->queue_count, bytes);
-        if (share->queue_count && !m->content.exchange.size)
-            quota_charge_outbox(p->channel->connection, share->queues[0], bytes + QUEUED_INDEX_BYTES);
-    }
+    if (p->broker->ports->quotas) quota_charge(p->channel->connection, share->queue_count, bytes);
     if (share->queue_count > 1) p->admission.targets += share->queue_count - 1;
     if (share->queue_count < 2) p->admission.cost += QUEUED_INDEX_BYTES;
     else if (bytes < LOOKUP_FROM_BYTES) p->admission.cost += share->queue_count * (QUEUED_INDEX_BYTES + bytes);
@@ -509,8 +505,10 @@ static uint32_t current_group(struct backend_channel *c, uint64_t queue, uint32_
     return pins_group_of_queue(c, queue, record ? record->group : group);
 }
 
-void channel_attach(struct backend_channel *c, uint32_t group, const struct command_attach *attach)
+static void backend_attach(void *self, struct backend_channel *c, uint32_t group, const struct command_attach *attach)
 {
+    if (attach->priority == INT32_MAX || attach->priority == INT32_MIN)
+        broker_note(broker_of(self), 1, "node limit_applied key=x-priority limit=%d", attach->priority);
     struct port *p = channel_port(c, current_group(c, attach->queue, group));
     redirect_set_consumer(c, attach->consumer, group, p->group);
     p->attended = true;
@@ -518,14 +516,6 @@ void channel_attach(struct backend_channel *c, uint32_t group, const struct comm
     command_attach_encode(port_write(p), attach);
     question_ask(c, p, QUESTION_ATTACH);
     events_expect_consumer(c->question, attach);
-}
-
-static void backend_attach(void *self, struct backend_channel *c, uint32_t group, const struct command_attach *attach)
-{
-    if (attach->priority == INT32_MAX || attach->priority == INT32_MIN)
-        broker_note(broker_of(self), 1, "node limit_applied key=x-priority limit=%d", attach->priority);
-    if (!reply_extension.defer_consumer || !reply_extension.defer_consumer(broker_of(self), c, group, attach))
-        channel_attach(c, group, attach);
 }
 
 static void backend_detach(void *self, struct backend_channel *c, uint32_t group, uint32_t consumer)

@@ -129,15 +129,6 @@ uint64_t disk_credit_version(const struct broker *b)
     return b->ports->disk_credit->version;
 }
 
-uint64_t disk_credit_smallest_grant(const struct broker *b)
-{
-    const struct grant *grants = b->ports->disk_credit->grants;
-    uint64_t bytes = UINT64_MAX;
-    for (const struct grant *g = grants; g < grants + BROKER_NODES_MAX; g++)
-        if (g->binds && g->has_replied) bytes = u64_min(bytes, g->bytes);
-    return bytes;
-}
-
 uint8_t disk_credit_shortest_node(const struct broker *b)
 {
     return b->ports->disk_credit->shortest_node;

@@ -33,8 +33,6 @@ struct disk_offer disk_credit_offer(const struct broker *b);
 bool disk_credit_overdraw(struct broker *b, uint64_t bytes);
 /* Changes whenever a refused charge is worth another attempt. */
 uint64_t disk_credit_version(const struct broker *b);
-/* Returns the smallest of the grants as they arrived, which is at most a sixteenth of that node's free space. */
-uint64_t disk_credit_smallest_grant(const struct broker *b);
 /* Returns the node with the smallest grant. */
 uint8_t disk_credit_shortest_node(const struct broker *b);
 

@@ -192,7 +192,6 @@ struct broker_connection {
     uint64_t read_claim_bytes;          /* of the results that it has not released or sent */
     bool may_free_keys;                 /* It has had a delivery with DELIVER_ACK_AT_ONCE. */
     bool is_over_quota;
-    bool has_filled_outbox, awaits_outbox; /* It has just published to a full outbox; and is blocked for that. */
     uint64_t quota_pause_ms;  /* See quota_charge(). */
     uint64_t read_clock;      /* The time that its throttled reads have used, in bytes (readers.c). */
     struct list watcher_link; /* ports.deletion_watchers */
@@ -206,7 +205,6 @@ struct broker_connection {
     bool behind;        /* a port has deliveries in hand that are not received */
     bool lost;          /* the client has gone without a word */
     bool has_owned;     /* it has declared an exclusive queue */
-    uint64_t extension_ms; /* a time that belongs to reply_extension */
     struct list channels;
     struct list partings;
     struct list link; /* ports.connections */
@@ -274,8 +272,6 @@ enum question_kind {
     QUESTION_MQTT,         /* node/queue/machine/mqtt_command.h */
     QUESTION_KAFKA_GROUP,  /* node/queue/machine/kafka_group_command.h */
     QUESTION_OWNER,        /* a queue declare, while it waits for another connection's queue to go (owners.c) */
-    QUESTION_BINDING,      /* a binding, while reply_extension defers its reply */
-    QUESTION_CONSUMER,     /* the same for a consumer, before it is attached */
 };
 
 struct question {
@@ -286,9 +282,8 @@ struct question {
     uint64_t number;
     uint32_t era; /* of the topology when it was asked */
     uint64_t deadline_ms;
-    struct list port_link;   /* port.questions, ports.behind, ports.policy_waits or ports.deferred */
+    struct list port_link;   /* port.questions, ports.behind or ports.policy_waits */
     uint64_t topology_index; /* REFRESH: answered when this shard's copy has come so far */
-    uint64_t extension[2];   /* BINDING, CONSUMER: They belong to reply_extension. */
     struct list broker_link; /* ports.questions, by deadline */
     struct list ahead_link;  /* backend_channel.ahead; empty: it is the channel's one question */
     struct buf command;      /* topology command, to ask again */
@@ -334,26 +329,8 @@ void question_declare_ahead(struct broker *b, struct backend_channel *c, const s
 void question_ask_again(struct question *q);
 void question_claim(struct port *p, uint64_t queue); /* a client declares it: before the command that is answered */
 void question_change_again(struct question *q);      /* the same change, and its answer counts */
-void question_finish(struct question *q, const struct backend_reply *reply); /* It frees the question. */
 void questions_tick(struct broker *b);
 void questions_look_at_topology(struct broker *b); /* it has changed */
-
-/* ---------------------------------------------------------------- hooks (router/extension.h) */
-
-/* The extension defers a reply by putting its question into ports.deferred, and later finishes the question itself. */
-struct reply_extension {
-    /* A change has succeeded. Returns true if its reply is deferred. */
-    bool (*defer_change)(struct question *q, bool is_new);
-    /* Returns true if the consumer is deferred. The extension then calls channel_attach() later. */
-    bool (*defer_consumer)(struct broker *b, struct backend_channel *c, uint32_t group, const struct command_attach *attach);
-    /* These two are called only while replies are deferred. */
-    void (*topology_changed)(struct broker *b);
-    void (*tick)(struct broker *b);
-};
-extern const struct reply_extension reply_extension;
-
-/* Sends the command to the queue's group, and makes it the channel's question. It is in channel.c. */
-void channel_attach(struct backend_channel *c, uint32_t group, const struct command_attach *attach);
 
 /* ---------------------------------------------------------------- owners.c */
 
@@ -443,8 +420,6 @@ struct ports {
     uint32_t counter; /* of the last one that was opened */
     uint64_t token_counter;
     struct list questions;
-    struct list deferred;           /* struct question, by deadline */
-    void *extension;                /* reply_extension's block, or NULL; it is freed with the ports */
     struct list policy_waits; /* struct question, which asks again at the next tick whether a leader lags */
     struct list behind; /* struct question, which waits for the topology */
     struct list redirect_waits;   /* struct port_redirects, which wait for the topology to name a queue's new group */

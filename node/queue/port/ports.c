@@ -37,7 +37,6 @@ void ports_open(struct broker *b)
     list_init(&ports->questions);
     list_init(&ports->behind);
     list_init(&ports->policy_waits);
-    list_init(&ports->deferred);
     list_init(&ports->connections);
     list_init(&ports->redirect_waits);
     list_init(&ports->deletion_watchers);
@@ -54,8 +53,6 @@ void ports_close(struct broker *b)
 {
     struct ports *ports = b->ports;
     LIST_FOR_SAFE(&ports->questions, link) question_free(LIST_ITEM(link, struct question, broker_link));
-    LIST_FOR_SAFE(&ports->deferred, link) question_free(LIST_ITEM(link, struct question, port_link));
-    mem_free(ports->extension);
     for (uint32_t g = 0; g < b->params.group_count; g++)
         LIST_FOR_SAFE(&ports->of_group[g], link) port_free(LIST_ITEM(link, struct port, group_link));
     events_close(b);
@@ -84,7 +81,6 @@ void ports_close(struct broker *b)
 void ports_tick(struct broker *b)
 {
     questions_tick(b);
-    if (!list_empty(&b->ports->deferred)) reply_extension.tick(b);
     orphans_tick(b);
     closing_ports_tick(b);
     stranded_tick(b);
@@ -211,7 +207,6 @@ void ports_topology_changed(struct broker *b, bool deletes)
 {
     redirect_topology_changed(b);
     questions_look_at_topology(b);
-    if (!list_empty(&b->ports->deferred)) reply_extension.topology_changed(b);
     look_at_connections(b);
     events_topology_changed(b);
     b->ports->orphans_wanted |= deletes;

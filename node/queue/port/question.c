@@ -104,11 +104,6 @@ static void touch_and_answer(struct question *q, const struct backend_reply *rep
     if (connection && connection->touched) connection->touched(connection->touched_arg);
 }
 
-void question_finish(struct question *q, const struct backend_reply *reply)
-{
-    touch_and_answer(q, reply);
-}
-
 /* --- changes --- */
 
 static void send_change(struct question *q, struct broker *b)
@@ -364,10 +359,6 @@ static void change_replied(struct question *q, struct broker *b, const struct ef
         delete_in_group(q, 0);
     } else if (e->code == REPLY_OK && change_has_created(e->result) && (q->channel || q->done) && bind_history(q, b)) {
         return; /* answered when that is done */
-    } else if (e->code == REPLY_OK && reply_extension.defer_change &&
-               reply_extension.defer_change(q, change_has_created(e->result))) {
-        q->created = change_has_created(e->result);
-        events_replied(q, &(struct backend_reply){.code = e->code, .created = q->created});
     } else {
         struct backend_reply reply = {.reply_code = e->code == REPLY_OK ? 0 : 541,
                                       .code = e->code,

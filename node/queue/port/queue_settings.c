@@ -1,7 +1,7 @@
 /* What the machine of a queue is told of its arguments and policies. */
 #include "node/queue/port/port.h"
-#include "router/extension.h"
 #include "router/members.h"
+#include "router/migration_vhost.h"
 #include "router/policy.h"
 
 _Static_assert(QUEUE_TIME_MS_MAX <= COMMAND_TIME_MS_MAX, "what an argument or a policy may say, a command can carry");
@@ -10,7 +10,7 @@ static bool settings_of(const struct topology *t, const struct queue_record *rec
 {
     if (!policy_queue_arguments(t, record, settings)) return false;
     settings->auto_delete = record->auto_delete;
-    if (topology_extension.vhost) topology_extension.adjust_settings(t, record, settings);
+    migration_keep_messages(t, record, settings);
     settings->deliveries_paused = record->paused & PAUSE_DELIVERIES;
     settings->publishes_paused = record->paused & PAUSE_PUBLISHES;
     if (settings->trace.key.size) {

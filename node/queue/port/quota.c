@@ -17,11 +17,8 @@ enum {
     LOG_AGAIN_MS = 10000,           /* A vhost whose consumers keep working crosses its quota many times per second. */
 };
 
-/* A vhost's name can have any bytes, so only the length can tell an outbox's name from it. */
-enum { OUTBOX_QUOTA_PADDING = TOPOLOGY_NAME_MAX + 1, OUTBOX_QUOTA_NAME_MAX = TOPOLOGY_NAME_MAX + OUTBOX_QUOTA_PADDING };
-
 struct vhost_usage {
-    struct buf name; /* of the vhost, or from outbox_quota_name() */
+    struct buf name; /* of the vhost */
     struct quota_usage usage;
     const char *reason, *logged_reason; /* for blocking its publishers; NULL: there is none */
     uint64_t log_at_ms;
@@ -44,8 +41,6 @@ struct quotas {
     struct map_str by_name; /* struct vhost_usage */
     struct list vhosts;
     size_t limited_count;         /* those of them that have a quota now */
-    bool has_outboxes;            /* The outboxes have quotas too. */
-    bool has_outbox_sender;       /* A connection is about to be blocked. */
     struct group_report *reports; /* by group */
     uint64_t registry_version;
     uint64_t measure_at_ms, repeat_at_ms;
@@ -109,42 +104,9 @@ const char *quota_blocks_vhost(const struct broker *b, struct slice vhost)
     return v ? v->reason : NULL;
 }
 
-/* Returns the name under which the vhost's outbox is measured and reported. */
-static struct slice outbox_quota_name(struct slice vhost, uint8_t name[static OUTBOX_QUOTA_NAME_MAX])
-{
-    CHECK(vhost.size <= TOPOLOGY_NAME_MAX);
-    if (vhost.size) memcpy(name, vhost.data, vhost.size);
-    memset(name + vhost.size, 0, OUTBOX_QUOTA_PADDING);
-    return slice_of(name, vhost.size + OUTBOX_QUOTA_PADDING);
-}
-
-/* Its data is NULL if `name` is the name of a vhost. */
-static struct slice outbox_quota_vhost(struct slice name)
-{
-    return name.size >= OUTBOX_QUOTA_PADDING ? slice_of(name.data, name.size - OUTBOX_QUOTA_PADDING) : (struct slice){0};
-}
-
-static bool is_outbox(const struct queue_record *queue)
-{
-    return queue && quota_extension.outbox && slice_is(queue->name, quota_extension.outbox);
-}
-
-/* Each turn asks, and a cluster without parameters has no links that would empty an outbox. */
-static inline bool has_outboxes(const struct topology *t)
-{
-    return registry_count(t, REGISTRY_PARAMETER) && quota_extension.outbox && extension_is_active(t);
-}
-
-static struct vhost_usage *find_outbox(const struct broker *b, struct slice vhost)
-{
-    uint8_t name[OUTBOX_QUOTA_NAME_MAX];
-    return find_vhost(b, outbox_quota_name(vhost, name));
-}
-
 const char *quota_blocks_connection(const struct broker_connection *c)
 {
-    if (c->is_over_quota) return quota_blocks_vhost(c->broker, buf_slice(&c->vhost));
-    return c->awaits_outbox ? VHOST_QUOTA_OUTBOX : NULL;
+    return c->is_over_quota ? quota_blocks_vhost(c->broker, buf_slice(&c->vhost)) : NULL;
 }
 
 bool quota_queue_keeps_copies(const struct broker *b, uint64_t queue)
@@ -183,18 +145,6 @@ void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes)
     if (q && q->limited_count) charge(c, map_str_get(&q->by_name, buf_slice(&c->vhost)), (queues ? queues : 1) * bytes);
 }
 
-/* The session is in the middle of this publish, so it is only paused here, and blocked in the shard's next turn. */
-void quota_charge_outbox(struct broker_connection *c, uint64_t queue, uint64_t bytes)
-{
-    struct quotas *q = c->broker->ports->quotas;
-    if (!q->has_outboxes || !is_outbox(topology_queue_by_id(c->broker->params.topology, queue))) return;
-    struct vhost_usage *v = find_outbox(c->broker, buf_slice(&c->vhost));
-    charge(c, v, bytes);
-    if (!v || !v->usage.is_reached || c->awaits_outbox) return;
-    c->has_filled_outbox = q->has_outbox_sender = true;
-    pause_until(c, c->broker->now_ms + MEASURE_MS);
-}
-
 void quota_note_applied(struct broker_connection *c)
 {
     if (c->quota_pause_ms > c->broker->now_ms + UNMEASURED_MS) pause_until(c, c->broker->now_ms + UNMEASURED_MS);
@@ -208,14 +158,9 @@ void quota_watch(struct broker_connection *c, void (*changed)(void *arg))
 void quota_apply(struct broker_connection *c)
 {
     bool is_reached = quota_usage_of(c->broker, buf_slice(&c->vhost)).is_reached;
-    const struct vhost_usage *outbox =
-        c->has_filled_outbox || c->awaits_outbox ? find_outbox(c->broker, buf_slice(&c->vhost)) : NULL;
-    bool awaits_outbox = outbox && outbox->usage.is_reached;
-    c->has_filled_outbox = false;
     /* The reason can change while a vhost stays over its quota. */
-    if (!c->is_over_quota && !is_reached && c->awaits_outbox == awaits_outbox) return;
+    if (!c->is_over_quota && !is_reached) return;
     c->is_over_quota = is_reached;
-    c->awaits_outbox = awaits_outbox;
     if (c->quota_changed && c->touched_arg) c->quota_changed(c->touched_arg);
 }
 
@@ -239,7 +184,6 @@ static const char *reason_for(const struct vhost_usage *v)
 {
     const struct quota_usage *u = &v->usage;
     if (u->limit_bytes < 0 || u->used_bytes < (uint64_t)u->limit_bytes) return v->is_held ? VHOST_QUOTA_MEMORY : NULL;
-    if (outbox_quota_vhost(buf_slice(&v->name)).data) return VHOST_QUOTA_OUTBOX;
     return u->used_bytes >= far_above_bytes(u) ? VHOST_QUOTA_FAR_ABOVE : VHOST_QUOTA_REACHED;
 }
 
@@ -250,9 +194,7 @@ static void log_change(struct broker *b, struct vhost_usage *v)
     if (b->now_ms < v->log_at_ms && v->usage.limit_bytes >= 0) return; /* The next report brings us here again. */
     v->logged_reason = v->reason;
     v->log_at_ms = b->now_ms + LOG_AGAIN_MS;
-    struct slice outbox_vhost = outbox_quota_vhost(buf_slice(&v->name));
-    if (outbox_vhost.data) quota_extension.log_outbox(b, outbox_vhost, &v->usage, v->reason != NULL);
-    else if (v->reason)
+    if (v->reason)
         broker_note(b, 1, "vhost quota_reached vhost=\"%.*s\" used_bytes=%llu limit_bytes=%lld reason=\"%s\"",
                     (int)v->name.size, (const char *)v->name.data, (unsigned long long)v->usage.used_bytes,
                     (long long)v->usage.limit_bytes, v->reason);
@@ -261,9 +203,8 @@ static void log_change(struct broker *b, struct vhost_usage *v)
 
 static void compare_with_limits(struct broker *b, struct quotas *q)
 {
-    bool has_changed = q->has_outbox_sender;
-    int64_t outbox_bytes = q->has_outboxes ? (int64_t)quota_extension.outbox_bytes(b) : -1;
-    q->has_news = q->has_outbox_sender = false;
+    bool has_changed = false;
+    q->has_news = false;
     q->count_holds_at_ms = 0;
     LIST_FOR(&q->vhosts, link) LIST_ITEM(link, struct vhost_usage, link)->usage.used_bytes = 0;
     for (uint32_t group = 1; group < b->params.group_count; group++)
@@ -272,7 +213,6 @@ static void compare_with_limits(struct broker *b, struct quotas *q)
         struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
         struct quota_usage *u = &v->usage;
         const char *before = v->reason;
-        if (outbox_quota_vhost(buf_slice(&v->name)).data) u->limit_bytes = outbox_bytes;
         v->is_held = v->is_held && census_count(b, CENSUS_MEMORY_HOLDS, buf_slice(&v->name));
         if (v->is_held) q->count_holds_at_ms = b->now_ms + MEASURE_MS;
         v->reason = reason_for(v);
@@ -305,27 +245,20 @@ static void follow_limits(struct broker *b, struct quotas *q)
 {
     const struct topology *t = b->params.topology;
     const struct registry_item *item;
-    uint8_t outbox_name[OUTBOX_QUOTA_NAME_MAX];
-    bool had_limits = q->limited_count || q->has_outboxes; /* Otherwise a report may have overtaken the first limit. */
+    bool had_limits = q->limited_count; /* Otherwise a report may have overtaken the first limit. */
     q->registry_version = registry_version(t);
     q->has_news = true;
-    q->has_outboxes = has_outboxes(t);
     for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_VHOST_LIMIT, &cursor));)
         if (slice_is(item->name, VHOST_QUOTA_LIMIT)) add_vhost(b, q, item->vhost);
-    for (uint64_t cursor = 0; q->has_outboxes && (item = registry_next(t, REGISTRY_VHOST, &cursor));)
-        add_vhost(b, q, outbox_quota_name(item->name, outbox_name));
     q->limited_count = 0;
     LIST_FOR_SAFE(&q->vhosts, link) {
         struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
-        struct slice name = outbox_quota_vhost(buf_slice(&v->name)), none = {0};
-        if (!name.data) {
-            name = buf_slice(&v->name);
-            v->usage.limit_bytes = vhost_quota(t, name);
-            q->limited_count += v->usage.limit_bytes >= 0;
-        }
+        struct slice name = buf_slice(&v->name), none = {0};
+        v->usage.limit_bytes = vhost_quota(t, name);
+        q->limited_count += v->usage.limit_bytes >= 0;
         if (!registry_find(t, REGISTRY_VHOST, none, name, none)) remove_vhost(q, v);
     }
-    for (uint32_t group = 1; had_limits && !q->limited_count && !q->has_outboxes && group < b->params.group_count; group++)
+    for (uint32_t group = 1; had_limits && !q->limited_count && group < b->params.group_count; group++)
         buf_clear(&q->reports[group].bytes);
 }
 
@@ -499,10 +432,7 @@ static void measure(struct broker *b, struct quotas *q, struct queue_machine *(*
         const struct queue_machine *m = machine_of(b, record->group);
         if (!m || b->leaders[record->group].node != b->params.node) continue;
         struct vhost_usage *v = map_str_get(&q->by_name, record->vhost);
-        struct vhost_usage *outbox = is_outbox(record) ? find_outbox(b, record->vhost) : NULL;
-        uint64_t bytes = v || outbox ? queue_machine_queue_usage(m, record->id, &q->work) : 0;
-        if (v) v->measured[record->group] += bytes;
-        if (outbox) outbox->measured[record->group] += bytes;
+        if (v) v->measured[record->group] += queue_machine_queue_usage(m, record->id, &q->work);
     }
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         const struct queue_machine *m = machine_of(b, group);
@@ -518,10 +448,10 @@ static void measure(struct broker *b, struct quotas *q, struct queue_machine *(*
 void quota_turn(struct broker *b, struct queue_machine *(*machine_of)(struct broker *b, uint32_t group))
 {
     const struct topology *t = b->params.topology;
-    if (!b->ports->quotas && !registry_count(t, REGISTRY_VHOST_LIMIT) && !has_outboxes(t)) return;
+    if (!b->ports->quotas && !registry_count(t, REGISTRY_VHOST_LIMIT)) return;
     struct quotas *q = open_quotas(b);
     if (q->registry_version != registry_version(t)) follow_limits(b, q);
-    if ((q->limited_count || q->has_outboxes) && b->now_ms >= q->measure_at_ms) measure(b, q, machine_of);
-    if (q->has_news || q->has_outbox_sender || (q->count_holds_at_ms && b->now_ms >= q->count_holds_at_ms))
+    if (q->limited_count && b->now_ms >= q->measure_at_ms) measure(b, q, machine_of);
+    if (q->has_news || (q->count_holds_at_ms && b->now_ms >= q->count_holds_at_ms))
         compare_with_limits(b, q);
 }

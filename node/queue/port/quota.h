@@ -1,5 +1,4 @@
-/* Blocks the publishers of a vhost that has reached its storage quota or whose backlogs fill a node's memory, and those of a
- * full outbox.
+/* Blocks the publishers of a vhost that has reached its storage quota or whose backlogs fill a node's memory.
  *
  * The leader of each queue group measures what the group stores for each such vhost, and reports that to all shards.
  * Each shard adds up the latest reports. Nothing here is replicated, and nothing removes a message.
@@ -22,15 +21,6 @@ struct quota_usage {
     uint64_t reached_ms; /* the last time at which it was, or 0 */
 };
 
-/* While the extension is active (router/extension.h), each vhost can have an outbox: a queue that is measured like a vhost,
- * and blocks only the connections that reach it through the default exchange. */
-struct quota_extension {
-    const char *outbox;                               /* its name */
-    uint64_t (*outbox_bytes)(const struct broker *b); /* the present quota of each */
-    void (*log_outbox)(struct broker *b, struct slice vhost, const struct quota_usage *usage, bool is_full);
-};
-extern const struct quota_extension quota_extension;
-
 struct quota_usage quota_usage_of(const struct broker *b, struct slice vhost);
 
 /* Return the reason to give to blocked publishers, or NULL if they may publish. */
@@ -52,9 +42,6 @@ void quota_watch(struct broker_connection *c, void (*changed)(void *arg));
 /* Charges a publish to its vhost before any measurement shows it. If that exceeds the shard's share of the quota, the
  * connection's next frame waits until the next measurements have arrived. */
 void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes);
-/* The same for a publish to `queue`, if that is an outbox. If it is full, the connection is blocked after this publish.
- * Requires that the shard has quotas. */
-void quota_charge_outbox(struct broker_connection *c, uint64_t queue, uint64_t bytes);
 /* All publishes of the connection have been applied, so the next measurements include them. */
 void quota_note_applied(struct broker_connection *c);
 /* Applies the quota to a connection that has entered its vhost. */

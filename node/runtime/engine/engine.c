@@ -146,7 +146,6 @@ int engine_open(struct engine *e, struct err *err)
         .local_users = e->params.local_users,
         .open_to_all = e->params.open_to_all,
         .pace_bytes = e->params.pace_bytes,
-        .outbox_bytes = e->params.outbox_bytes,
         .bulk_bytes = e->params.bulk_bytes,
         .bulk_memory = &e->bulk_memory,
         .foreground = e->params.foreground,

@@ -97,7 +97,6 @@ struct engine_params {
     bool witness, forbids_degraded;          /* node.witness, and the opposite of cluster.allow_degraded */
     bool open_to_all;                        /* no users */
     uint64_t pace_bytes, bulk_bytes;         /* as in broker_params */
-    uint64_t outbox_bytes;                   /* as in broker_params */
     const struct queue_bounds *queue_bounds; /* scaled down, for the simulator; NULL: as usual */
     uint32_t election_timeout_ms, heartbeat_ms, node_timeout_ms;
     uint64_t disconnected_timeout_ms;

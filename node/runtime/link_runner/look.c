@@ -60,7 +60,6 @@ static void make_plans(struct runner *r, const struct topology *t)
     const char *hold = restored_links_hold_reason(t, r->remote_links);
     mark_held_links(&r->dynamic, hold);
     mark_held_links(&r->fixed, hold);
-    if (r->extension) mark_held_links(runner_extension.read_plan(r, t), hold);
     sources_name_queues(&r->dynamic, r->cluster.id);
     sources_name_queues(&r->fixed, r->cluster.id);
     r->statics_listed = static_shovels_read(t, r->settings->node, &r->fixed);
@@ -99,7 +98,7 @@ static void see_around(struct shard *s, void *arg)
     r->is_refused = broker_refuses_clients(shard_broker(s)) != NULL;
     const struct site *site = topology_site(t);
     a->is_site_closed = !site_runs_queues(site) || site->is_opening || site->awaits_confirmation;
-    a->is_unsure = site->pair && !runner_has_links(r) && !broker_topology_is_caught_up(shard_broker(s));
+    a->is_unsure = site->pair && !r->worker_count && !broker_topology_is_caught_up(shard_broker(s));
     if (r->is_refused) return;
     /* A promotion replaces the topology, and its versions with it. */
     bool is_unchanged = registry_version(t) == r->registry_version && topology_version(t) == r->topology_version;

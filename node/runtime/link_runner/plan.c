@@ -116,7 +116,7 @@ uint64_t plan_item_hash(const struct plan_item *item)
 
 const char *plan_kind_word(const struct plan_item *item)
 {
-    static const char *const words[] = {"shovel", "static-shovel", "exchange-federation", "queue-federation", "migration"};
+    static const char *const words[] = {"shovel", "static-shovel", "exchange-federation", "queue-federation"};
     return words[item->kind];
 }
 

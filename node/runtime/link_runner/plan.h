@@ -9,7 +9,7 @@
 #include "config/config.h"
 #include "router/topology.h"
 
-enum plan_kind { PLAN_SHOVEL, PLAN_STATIC_SHOVEL, PLAN_EXCHANGE_LINK, PLAN_QUEUE_LINK, PLAN_MIGRATION };
+enum plan_kind { PLAN_SHOVEL, PLAN_STATIC_SHOVEL, PLAN_EXCHANGE_LINK, PLAN_QUEUE_LINK };
 
 struct plan_item {
     uint8_t kind; /* enum plan_kind */

@@ -16,7 +16,6 @@
 #include "node/system/logger/logger.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/loop_thread.h"
-#include "router/extension.h"
 #include "router/json.h"
 #include "router/registry.h"
 
@@ -96,7 +95,7 @@ static void start_worker(struct runner *r, const struct plan_item *item)
 }
 
 /* Federated queues are looked at where they are: their owner is one of the nodes with a replica. */
-bool runner_is_owner(const struct runner *r, const struct plan_item *item, uint64_t nodes)
+static bool runner_is_owner(const struct runner *r, const struct plan_item *item, uint64_t nodes)
 {
     if (item->group && item->group < r->settings->placement.group_count) nodes &= r->replicas[item->group];
     return plan_owner(item, nodes & item->nodes) == r->settings->node;
@@ -133,7 +132,8 @@ static bool is_new_shovel(const struct runner *r, const struct plan_item *item, 
            !find_candidate(r, plan_item_hash(item), true) && !(item->queue && r->cleanup_count);
 }
 
-bool runner_has_settled(struct runner *r, const struct plan_item *item, uint64_t now_ms)
+/* Returns true once this node has been the item's owner for long enough. Call it in every look until then. */
+static bool runner_has_settled(struct runner *r, const struct plan_item *item, uint64_t now_ms)
 {
     if (is_new_shovel(r, item, now_ms)) return true;
     uint64_t key = plan_item_key(item);
@@ -203,7 +203,6 @@ static void stop_others(struct runner *r, uint64_t nodes)
         worker_close(w);
     }
     r->worker_count = kept;
-    if (r->extension) runner_extension.stop_others(r, nodes);
 }
 
 /* A shovel whose delete-after came true takes its parameter with it. */
@@ -240,7 +239,6 @@ static void publish_status(struct runner *r)
         free(text);
         json_decref(one);
     }
-    if (r->extension) runner_extension.put_status(r, &all);
     buf_put_u8(&all, ']');
     pthread_mutex_lock(&r->lock);
     buf_close(&r->status);
@@ -281,7 +279,6 @@ static void carry_out_restarts(struct runner *r)
         const struct plan_item *wish = &wishes.items[i];
         for (size_t w = 0; w < r->worker_count; w++)
             if (is_meant(r->workers[w], wish)) worker_restart(r->workers[w], "restarted by an operator");
-        if (r->extension) runner_extension.restart(r, wish);
     }
     plan_close(&wishes);
 }
@@ -301,8 +298,6 @@ int runner_check_parameter(const char *component, const char *name, struct slice
         if (!code) upstream_close(&upstream);
     } else if (!strcmp(component, "federation-upstream-set")) {
         code = upstream_set_check(name, json, err);
-    } else if (extension_is_link_component(slice_str(component))) {
-        code = runner_extension.check_parameter(value, err);
     }
     json_decref(json);
     return code;
@@ -325,7 +320,6 @@ static void on_look(void *self)
     stop_others(r, nodes);
     start_missing(r, &r->fixed, nodes, now_ms);
     start_missing(r, &r->dynamic, nodes, now_ms);
-    bool is_extension_busy = r->extension && runner_extension.turn(r, nodes);
     forget_candidates(r, now_ms);
     look_at_owners(r);
     if (!r->is_refused) cleanups_record_sources(r, nodes);
@@ -336,7 +330,7 @@ static void on_look(void *self)
     progress_save_one(r);
     cleanups_turn(r, nodes);
     publish_status(r);
-    r->is_idle = !r->worker_count && !r->candidate_count && !r->cleanup_count && !is_extension_busy && !r->is_refused;
+    r->is_idle = !r->worker_count && !r->candidate_count && !r->cleanup_count && !r->is_refused;
     uint64_t delay_ms = r->is_idle ? moment_after(now_ms, RUNNER_IDLE_MS) - now_ms : RUNNER_LOOK_MS;
     loop_timer_start(r->timer, r->is_refused ? RUNNER_STANDBY_MS : delay_ms, 0);
 }
@@ -369,7 +363,6 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
         return code;
     }
     r->node = node;
-    if (runner_extension.open) runner_extension.open(r);
     r->budget.store = block_file_open(node);
     r->settings = node_settings(node);
     net_buffer_budget_init(&r->buffers, memory_budget_bytes(r->settings->memory_limit, MEMORY_SOCKETS, 1));
@@ -415,7 +408,7 @@ static void drain_step(void *arg)
     struct runner *r = d->runner;
     r->stopping = true;
     stop_others(r, r->worker_count ? look_around(r) : 0);
-    d->done = !runner_has_links(r);
+    d->done = !r->worker_count;
 }
 
 void runner_drain(struct runner *r)
@@ -434,7 +427,6 @@ static void close_all(void *arg)
     loop_timer_close(r->timer, NULL, NULL);
     for (size_t i = 0; i < r->worker_count; i++) worker_close(r->workers[i]);
     r->worker_count = 0;
-    if (r->extension) runner_extension.close(r);
     cleanups_stop(r);
     queue_watch_stop(r);
 }

@@ -56,7 +56,6 @@ struct runner {
     struct worker_host cleanup_host;
     struct worker **cleanups;
     size_t cleanup_count, cleanup_capacity;
-    void *extension; /* the state of runner_extension */
     struct queue_watch *queue_watch;
     bool queue_watch_stale; /* The link of a federated queue has started or stopped. */
     struct {
@@ -80,34 +79,6 @@ struct runner {
     struct buf status;    /* guarded by lock */
     struct plan restarts; /* guarded by lock: text is the kind that was asked for */
 };
-
-/* Hooks for a further kind of link (router/extension.h). They run on the runner's thread, unless they say otherwise. */
-struct runner_extension {
-    void (*open)(struct runner *r); /* before that thread starts */
-    void (*close)(struct runner *r);
-    /* Returns 0, or ERR_INVALID and what is wrong with a link's parameter. Any thread. */
-    int (*check_parameter)(struct slice value, struct err *err);
-    /* Returns its links in the whole cluster. It runs on a shard's thread while the runner's waits. */
-    struct plan *(*read_plan)(struct runner *r, const struct topology *t);
-    /* Drains and then closes the links that this node must not run, or that have changed. */
-    void (*stop_others)(struct runner *r, uint64_t nodes);
-    /* Starts links, and gives them what they need to know. Returns false if none is planned or running. */
-    bool (*turn)(struct runner *r, uint64_t nodes);
-    bool (*runs_links)(const struct runner *r);
-    void (*restart)(struct runner *r, const struct plan_item *request);
-    void (*put_status)(struct runner *r, struct buf *array); /* Appends to an unfinished JSON array. */
-};
-extern const struct runner_extension runner_extension;
-
-static inline bool runner_has_links(const struct runner *r)
-{
-    return r->worker_count || (r->extension && runner_extension.runs_links(r));
-}
-
-/* runner.c */
-bool runner_is_owner(const struct runner *r, const struct plan_item *item, uint64_t nodes);
-/* Returns true once this node has been the item's owner for long enough. Call it in every look until then. */
-bool runner_has_settled(struct runner *r, const struct plan_item *item, uint64_t now_ms);
 
 /* look.c: what the shards know. From the runner's thread; each waits for a shard. */
 /* The nodes that may run links, a bit each: all that are connected, if they are a majority. Makes the plan anew when it

@@ -9,13 +9,11 @@ static const char help[] =
     "  --forever     continue after B until there is a finding\n"
     "  --run MS      duration of the load and the faults, in simulated time (default 20000)\n"
     "  --plan REGEX  skip the seeds whose plan, as -v prints it, does not match\n"
-    "  --scenario migration\n"
-    "                run a migration link between two clusters, and applications that move\n"
     "  --keep-going  report a finding in one line and continue\n"
     "  -v            trace what happens; -vv adds queue lengths\n\n"
     "Exit code: 0 no finding, 1 a finding, 2 usage.\n";
 
 int main(int argc, char **argv)
 {
-    return swarm_main("warren-link-sim", help, 20000, "migration", argc, argv);
+    return swarm_main("warren-link-sim", help, 20000, NULL, argc, argv);
 }

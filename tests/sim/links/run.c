@@ -5,17 +5,12 @@
 
 #include "router/members.h"
 #include "tests/sim/exceptions.h"
-#include "tests/sim/links/migration/course.h"
 #include "tests/sim/swarm/hooks.h"
 
 enum { CRAWL_STALL_MS = 450000, PHASE_MAX_MS = 1500000 };
 
 void swarm_print_plan(const struct sim_options *options, FILE *out)
 {
-    if (options->scenario) {
-        course_print_plan(options->seed, out);
-        return;
-    }
     struct scenario *s = mem_zalloc(sizeof *s);
     scenario_draw(s, options->seed);
     scenario_print(s, out);
@@ -178,7 +173,6 @@ static void print_finding(struct run *r)
 
 bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
 {
-    if (options->scenario) return course_run(options, text, text_size);
     struct run *r = create(options);
     struct model_tally tally = {0};
     finish_phase(r, RUN_DECLARE);

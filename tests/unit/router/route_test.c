@@ -1,4 +1,3 @@
-#include "router/extension.h"
 #include "tests/unit/router/harness.h"
 
 static void declare_queues(struct topology *t, unsigned count)
@@ -371,38 +370,6 @@ static void the_routes_of_several_keys_add_up(void **state)
     topology_destroy(t);
 }
 
-static bool changes_settings(const struct registry_item *item)
-{
-    (void)item;
-    return false;
-}
-
-static uint64_t announced_queue(const struct topology_command *set)
-{
-    (void)set;
-    return 0;
-}
-
-const struct topology_extension topology_extension = {
-    .vhost = "own", .proxy_prefix = "proxy.", .changes_settings = changes_settings, .announced_queue = announced_queue};
-
-static void a_proxy_gets_only_what_its_queue_does_not(void **state)
-{
-    (void)state;
-    struct topology *t = topology_create(HARNESS_GROUPS);
-    declare_exchange(t, "x", "topic");
-    accepted(t, registry_set_command(REGISTRY_VHOST, S(""), S("own"), S(""), S("{}")));
-    declare_queue(t, "proxy.q0");
-    accepted(t, bind_of("x", "proxy.q0", "#"));
-    expect_route(t, "x", "both", "proxy.q0");
-    declare_queues(t, 2);
-    accepted(t, bind_of("x", "q0", "both"));
-    accepted(t, bind_of("x", "q1", "*"));
-    expect_route(t, "x", "both", "q0 q1");
-    expect_route(t, "x", "only.proxy", "proxy.q0");
-    topology_destroy(t);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -421,7 +388,6 @@ int main(void)
         cmocka_unit_test(an_internal_exchange_routes_what_comes_from_others),
         cmocka_unit_test(routes_are_added_to_in_order_and_once),
         cmocka_unit_test(the_routes_of_several_keys_add_up),
-        cmocka_unit_test(a_proxy_gets_only_what_its_queue_does_not),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

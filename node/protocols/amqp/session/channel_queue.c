@@ -100,20 +100,10 @@ static void declare_reply_to(struct channel *ch, const struct amqp_method *m, st
     if (!m->queue_declare.no_wait) send_declare_ok(ch, name, 0, 1);
 }
 
-/* A link of this node may count the messages of exclusive queues too, so that it does not overfill them. */
-static const struct queue_record *find_for_count(struct channel *ch, const struct amqp_method *m, struct slice name)
-{
-    const struct principal *p = &ch->session->principal;
-    bool is_link = p->kind == PRINCIPAL_NODE &&
-                   amqp_table_find(m->queue_declare.arguments, AMQP_LINK_COUNT, &(struct amqp_value){0});
-    const struct queue_record *queue = is_link ? access_find_queue(p, name) : NULL;
-    return queue ? queue : channel_queue_find(ch, m, name, QUEUE_USE_INSPECT);
-}
-
 static void declare_passive(struct channel *ch, const struct amqp_method *m, struct slice name)
 {
     const struct backend *backend = ch->session->backend;
-    const struct queue_record *queue = find_for_count(ch, m, name);
+    const struct queue_record *queue = channel_queue_find(ch, m, name, QUEUE_USE_INSPECT);
     if (!queue) return;
     if (m->queue_declare.no_wait) {
         remember_queue(ch, name);

@@ -127,7 +127,6 @@ static void send_planned(struct mqtt_session *s, const struct mqtt_packet *p, st
     struct buf targets = {0};
     bool is_unheard = m->qos == 1 && route_goes_nowhere(route);
     if (path != MQTT_DIRECT) {
-        if (!route->held_back) plan->message.onward_route = route;
         publish_redirect(plan, store_for(s, p, route, path));
         plan->store.exchange = list_targets(s, route, &targets);
     }

@@ -1,5 +1,4 @@
 /* What the other parts and the leader may read of a queue, or ask of it. */
-#include "node/queue/machine/queue_uses.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/target_state.h"
 
@@ -82,18 +81,6 @@ void queue_machine_unused(struct queue_machine *m, struct effects *effects)
     queue_machine_tombstones(m, tell_unused, effects);
     for (size_t i = 0; i < m->queue_count; i++)
         if (m->order[i]->unused_told) tell_unused(effects, m->order[i]->id);
-}
-
-uint64_t queue_machine_uses(const struct queue_machine *m, uint64_t queue)
-{
-    const struct queue *q = map_u64_get(&m->queues, queue);
-    return q ? q->uses : 0;
-}
-
-bool queue_machine_is_lingering(const struct queue_machine *m, uint64_t queue)
-{
-    const struct queue *q = map_u64_get(&m->queues, queue);
-    return q && queue_is_lingering(q);
 }
 
 bool queue_machine_keeps_queue(const struct queue_machine *m, uint64_t queue)

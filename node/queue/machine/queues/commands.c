@@ -235,7 +235,6 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
     else if (was_lingering) consumers_note_release(q, old_rules, effects);
     CHECK(!tombstone_exists(m, q->id));
     queue_used(m, q);
-    q->uses += port && !port->link.id;
     queue_stream_apply_retention(m, q);
     consumers_watch(m, q);
     capacity_block(m, q, false); /* single active consumer may have gone */
@@ -267,7 +266,6 @@ static void stat(struct queue_machine *m, struct machine_port *port, const struc
         return;
     }
     queue_used(m, q);
-    q->uses += port && !port->link.id;
     reply(port, command, REPLY_OK, REPLY_RESULT(.counts = {messages_of(q), consumers_seen_by(m, port, q)}), effects);
     if (port) tell_doomed(q, effects);
 }

@@ -100,7 +100,6 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     if (c->unacked) consumers_watch(m, q);
     if (c->unacked && port->transaction && port->transaction->id) transaction_mark_deliveries(port, true);
     queue_used(m, q);
-    q->uses += !port->link.id;
     if (port->link.id) link_port_take_over(m, port, q, effects);
     c->credit.told_active = true;
     if (q->settings.single_active_consumer) credit_tell(c, effects);

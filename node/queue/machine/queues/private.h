@@ -69,7 +69,6 @@ struct queue {
     struct priority_turns turns;
     uint64_t ready, unacked, ready_bytes, unacked_bytes;
     struct queue_counts counts;
-    uint64_t uses; /* See queue_uses.h. Like the counts, it is not replicated. */
     uint64_t free_ms, blocked_ms, counted_ms; /* capacity.c */
     struct list consumers;
     uint32_t consumer_count;
@@ -331,7 +330,7 @@ uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine
 void attach(struct queue_machine *m, struct machine_port *port, const struct command *command, struct effects *effects);
 void detach(struct queue_machine *m, struct machine_port *port, const struct command *command, struct effects *effects);
 void consumer_remove(struct queue_machine *m, struct consumer *c, struct effects *effects);
-/* An auto-delete queue lingers for this long at most, in case the extension never releases it. */
+/* An auto-delete queue lingers for this long at most. Only stored settings and log entries have RULE_LINGERS. */
 enum { QUEUE_LINGER_MS = 30 * 60 * 1000 };
 /* Returns true if the queue is to linger (RULE_LINGERS) when its deletion is due. */
 bool queue_should_linger(const struct queue *q);
@@ -339,7 +338,7 @@ bool queue_should_linger(const struct queue *q);
 bool queue_is_lingering(const struct queue *q);
 /* Call it when a lingering queue has got new settings. `old_rules` are those of its previous ones. */
 void consumers_note_release(struct queue *q, uint8_t old_rules, struct effects *effects);
-/* An extension clears a queue's auto-delete flag to keep it. Once it is set again, a postponed deletion takes place. */
+/* New settings can clear a queue's auto-delete flag to keep it. Once it is set again, a postponed deletion takes place. */
 void consumers_note_auto_delete(struct queue_machine *m, struct queue *q, struct effects *effects);
 void consumer_free(struct consumer *c); /* out of its lists, nothing else */
 void consumer_tell_cancelled(struct consumer *c, uint64_t timeout_ms, struct effects *effects);

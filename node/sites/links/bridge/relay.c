@@ -10,19 +10,14 @@ void relay_init(struct relay *r, enum relay_ack_mode mode, uint64_t now_ms)
     relay_forget_dest(r);
 }
 
-uint64_t relay_budget_charge(struct relay_budget *budget, uint64_t *charged, uint64_t bytes)
-{
-    uint64_t others = budget->bytes - *charged, half = budget->bytes_max / 2;
-    *charged = bytes;
-    budget->bytes = others + bytes;
-    return half / budget->relays + (others < half ? (half - others) / 2 : 0);
-}
-
 void relay_charge(struct relay *r, struct relay_budget *budget)
 {
     budget->relays += !r->budget;
     r->budget = budget;
-    r->share = relay_budget_charge(budget, &r->charged, r->held_bytes + r->undeliverable.bytes);
+    uint64_t others = budget->bytes - r->charged, half = budget->bytes_max / 2;
+    r->charged = r->held_bytes + r->undeliverable.bytes;
+    budget->bytes = others + r->charged;
+    r->share = half / budget->relays + (others < half ? (half - others) / 2 : 0);
 }
 
 void relay_close(struct relay *r)
@@ -86,7 +81,7 @@ void relay_settle(struct relay *r, struct client *source, uint16_t channel)
         }
         r->acks++;
         /* An ack with `multiple` would cover the undeliverable messages too. */
-        if (r->undeliverable.count || r->shares_source_channel) acknowledge(r, source, channel, e->delivery.tag, false);
+        if (r->undeliverable.count) acknowledge(r, source, channel, e->delivery.tag, false);
         else last_tag = e->delivery.tag;
     }
     if (r->send_at < r->first) r->send_at = r->first;
@@ -130,17 +125,6 @@ void relay_forget_source(struct relay *r, bool keep_probe)
     if (r->ack_allowance != UINT64_MAX) r->ack_allowance = 0;
     if (!kept) r->backoff_ms = 0;
     CHECK(r->held == kept);
-}
-
-void relay_return(const struct relay *r, struct client *source, uint16_t channel)
-{
-    CHECK(!relay_has_probe(r));
-    undeliverable_return(&r->undeliverable, source, channel);
-    for (uint64_t place = r->first; place < r->next; place++) {
-        const struct relay_entry *e = relay_entry(r, place);
-        if (e->state < ENTRY_FORWARDED) client_nack(source, channel, e->delivery.tag, true);
-        else if (e->state != ENTRY_SET_ASIDE) acknowledge(r, source, channel, e->delivery.tag, false);
-    }
 }
 
 bool relay_has_probe(const struct relay *r)

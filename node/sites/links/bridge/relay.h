@@ -53,7 +53,6 @@ struct relay {
     bool ordered;
     bool checks_size;     /* Like an ordered destination, it says if a message exceeds max-length-bytes. */
     bool hides_sequences; /* The destination would drop a message whose producer sequence is out of order. */
-    bool shares_source_channel; /* with other relays, so each message needs an ack of its own */
 
     /* A ring of the deliveries `first` .. `next` - 1. None before `send_at` waits to be sent, unless `halted`. */
     struct relay_entry *entries;
@@ -69,14 +68,6 @@ struct relay {
     size_t flight_capacity;
     uint64_t flight_first, flight_next;
     uint64_t in_flight, in_flight_max;
-
-    bool is_rationed; /* Only `ration` more messages may be published. Its owner sets both, and a refusal ends the ration. */
-    uint64_t ration;
-    /* Each publish waits for the confirms of all earlier ones, except within relay_allow_pipelining(). Its owner sets this. */
-    bool is_stepwise;
-    uint64_t pipeline_messages, pipeline_bytes; /* what is left of that allowance, which a refusal ends */
-    bool is_hurried; /* It does not wait for RELAY_CALM_MS after a refusal. Its owner sets this. */
-    uint64_t fitting_bytes; /* Its owner knows that a body of up to this size is not too large for the destination. */
 
     bool halted;         /* A publish was refused. Nothing is sent until `resume_ms`. */
     uint32_t backoff_ms; /* 0 unless the destination has accepted nothing since its last refusal */
@@ -105,8 +96,6 @@ void relay_init(struct relay *r, enum relay_ack_mode mode, uint64_t now_ms);
 void relay_close(struct relay *r);
 /* Charges the held messages to `budget`, which must outlive the relay, and sets how many bytes make it full. */
 void relay_charge(struct relay *r, struct relay_budget *budget);
-/* Replaces `*charged` by `bytes` for one of the budget's `relays`, and returns how many bytes that one may hold. */
-uint64_t relay_budget_charge(struct relay_budget *budget, uint64_t *charged, uint64_t bytes);
 
 /* --- The source --- */
 
@@ -127,24 +116,17 @@ uint64_t relay_next_offset(const struct relay *r);
  * accepted the probe, at the cost of one duplicate. */
 void relay_forget_source(struct relay *r, bool keep_probe);
 bool relay_has_probe(const struct relay *r);
-/* Acknowledges the confirmed messages, and returns all others to the source's queue, which may count that towards its
- * delivery limit. Call relay_forget_dest() and relay_forget_source() afterwards. */
-void relay_return(const struct relay *r, struct client *source, uint16_t channel);
 
 /* --- The destination --- */
 
 /* Publishes held messages, as far as the destination's connection and its refusals allow. */
 void relay_send(struct relay *r, struct client *dest, uint16_t channel, uint64_t now_ms);
-/* Lets a stepwise relay publish so much without waiting for confirms. The messages that are in flight count towards it. */
-void relay_allow_pipelining(struct relay *r, uint64_t messages, uint64_t bytes);
 /* Records basic.ack (`ok`) or basic.nack of the destination. */
 void relay_confirmed(struct relay *r, uint64_t number, bool multiple, bool ok, uint64_t now_ms);
 /* The destination has answered that it will not take the publish `number`, whatever it does with the others. */
 void relay_unacceptable(struct relay *r, uint64_t number, struct slice reason, uint64_t now_ms);
 /* The destination's channel has ended. Unconfirmed messages are sent again on the next one. */
 void relay_forget_dest(struct relay *r);
-/* Continues on a channel whose next publish has the number `next`. Nothing may be in flight. */
-void relay_change_channel(struct relay *r, uint64_t next);
 /* The destination has failed with messages in flight. The next attempt begins as after a refusal. */
 void relay_failed(struct relay *r);
 
@@ -161,7 +143,6 @@ bool relay_check_stall(struct relay *r, const struct client *dest, uint64_t now_
 /* --- State --- */
 
 uint64_t relay_pending(const struct relay *r); /* unacknowledged deliveries, without the undeliverable ones */
-uint64_t relay_last_in_flight(const struct relay *r); /* the number of the newest unconfirmed publish, or 0 */
 bool relay_is_full(const struct relay *r);
 bool relay_holds_files(const struct relay *r); /* for its held or its undeliverable messages */
 bool relay_is_refused(const struct relay *r);

@@ -53,7 +53,6 @@ static bool holds_smaller(const struct relay *r, uint64_t after, size_t size)
 static bool may_be_too_large(const struct relay *r, const struct relay_entry *e, uint64_t now_ms)
 {
     if (r->ordered || r->checks_size || !r->backoff_ms || !r->refusing_since_ms || !e->was_sent) return false;
-    if (e->message->body.size <= r->fitting_bytes) return false;
     return now_ms >= r->refusing_since_ms + RELAY_TOO_LARGE_MS && e->message->body.size > 2 * r->largest_accepted;
 }
 
@@ -108,32 +107,10 @@ static uint64_t *shape_word(struct relay *r, const struct held_message *m, uint6
     return &r->shapes[m->shape % RELAY_SHAPE_BITS / 64];
 }
 
-static bool may_pipeline(const struct relay *r, const struct held_message *m)
-{
-    return r->pipeline_messages && m->size <= r->pipeline_bytes;
-}
-
-/* A message beyond the allowance may be refused, so no other may follow it. */
-static void charge_pipeline(struct relay *r, const struct held_message *m)
-{
-    r->pipeline_messages = may_pipeline(r, m) ? r->pipeline_messages - 1 : 0;
-    r->pipeline_bytes -= u64_min(m->size, r->pipeline_bytes);
-}
-
-void relay_allow_pipelining(struct relay *r, uint64_t messages, uint64_t bytes)
-{
-    r->pipeline_messages = messages;
-    r->pipeline_bytes = bytes;
-    for (uint64_t n = r->flight_first; n < r->flight_next; n++)
-        if (*flight(r, n)) charge_pipeline(r, relay_entry(r, *flight(r, n))->message);
-}
-
 static bool must_wait(struct relay *r, const struct held_message *m)
 {
     uint64_t bit;
-    if (r->is_rationed && !r->ration) return true;
     if (!r->in_flight) return false;
-    if (r->is_stepwise && !may_pipeline(r, m)) return true;
     if (r->in_flight >= r->in_flight_max || r->send_at <= r->singly_until) return true;
     return !(*shape_word(r, m, &bit) & bit);
 }
@@ -183,8 +160,6 @@ static bool send_one(struct relay *r, struct client *dest, uint16_t channel, uin
     if (r->hides_sequences) held_message_hide_sequence(m);
     uint64_t number = held_message_publish(m, dest, channel);
     r->forwarded += !e->was_sent;
-    r->ration -= r->ration > 0;
-    charge_pipeline(r, m);
     e->was_sent = true;
     if (r->mode != RELAY_ON_CONFIRM) {
         accept(r, e);
@@ -212,7 +187,7 @@ static void on_accepted(struct relay *r, struct relay_entry *e, uint64_t now_ms)
     if (r->halted) return;
     r->backoff_ms = 0;
     /* One more for each confirm doubles the messages in flight with each round trip. */
-    bool may_grow = r->ordered || r->is_hurried || !r->refused || now_ms >= r->refused_ms + RELAY_CALM_MS;
+    bool may_grow = r->ordered || !r->refused || now_ms >= r->refused_ms + RELAY_CALM_MS;
     if (may_grow && r->in_flight_max != UINT64_MAX) r->in_flight_max++;
 }
 
@@ -220,7 +195,6 @@ static void on_refused(struct relay *r, struct relay_entry *e, uint64_t now_ms)
 {
     e->state = ENTRY_WAITING;
     r->refused++;
-    r->ration = r->pipeline_messages = 0;
     r->refused_ms = now_ms;
     if (r->halted) return;
     r->halted = true;
@@ -276,17 +250,10 @@ void relay_forget_dest(struct relay *r)
         if (*flight(r, n)) relay_entry(r, *flight(r, n))->state = ENTRY_WAITING;
     r->flight_first = r->flight_next = 1;
     r->in_flight = r->timed = r->round_trip_ms = 0;
-    r->pipeline_messages = 0;
     r->in_flight_max = r->backoff_ms ? 1 : UINT64_MAX;
     r->send_at = r->first;
     r->halted = false;
     memset(r->shapes, 0, sizeof r->shapes);
-}
-
-void relay_change_channel(struct relay *r, uint64_t next)
-{
-    CHECK(!r->in_flight);
-    r->flight_first = r->flight_next = next;
 }
 
 void relay_failed(struct relay *r)
@@ -294,13 +261,6 @@ void relay_failed(struct relay *r)
     if (r->backoff_ms) return;
     r->backoff_ms = RELAY_BACKOFF_MIN_MS;
     r->refusing_since_ms = 0;
-}
-
-uint64_t relay_last_in_flight(const struct relay *r)
-{
-    for (uint64_t number = r->flight_next; number > r->flight_first; number--)
-        if (*flight(r, number - 1)) return number - 1;
-    return 0;
 }
 
 bool relay_is_refused(const struct relay *r)

@@ -2,7 +2,6 @@
 
 #include "node/sites/links/client/uri.h"
 #include "router/cluster_identity.h"
-#include "router/extension.h"
 #include "router/link_owner.h"
 #include "router/site.h"
 
@@ -68,8 +67,6 @@ bool restored_links_has_remote(const struct topology *t)
 {
     const struct registry_item *item;
     for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_PARAMETER, &cursor));)
-        if ((link_is_component(item->name) || (extension_owns_vhost(item->vhost) && extension_is_link_component(item->name))) &&
-            restored_links_is_remote(item->value))
-            return true;
+        if (link_is_component(item->name) && restored_links_is_remote(item->value)) return true;
     return false;
 }

@@ -129,12 +129,6 @@ bool undeliverable_event(struct undeliverable *u, const struct client_event *e, 
     return true;
 }
 
-void undeliverable_return(const struct undeliverable *u, struct client *source, uint16_t channel)
-{
-    for (const struct undeliverable_item *item = u->first; item; item = item->next)
-        client_nack(source, channel, item->delivery.tag, true);
-}
-
 void undeliverable_forget_dest(struct undeliverable *u)
 {
     if (u->in_flight) u->tried = *cursor(u);

@@ -53,8 +53,6 @@ void undeliverable_retry(struct undeliverable *u, struct client *dest, uint16_t 
                          uint64_t now_ms);
 /* Takes an event of the retry channel. Returns true if a message is delivered; the caller then acknowledges `*tag`. */
 bool undeliverable_event(struct undeliverable *u, const struct client_event *e, uint64_t *tag);
-/* Gives all messages back to the source's queue. Call undeliverable_close() afterwards. */
-void undeliverable_return(const struct undeliverable *u, struct client *source, uint16_t channel);
 /* The destination's connection has ended. */
 void undeliverable_forget_dest(struct undeliverable *u);
 

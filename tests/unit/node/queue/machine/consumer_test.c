@@ -1,6 +1,5 @@
 /* Consumers: exclusive, single active, by priority; and what happens to queues that nobody uses any more. */
 #include "node/queue/machine/core/compat.h"
-#include "node/queue/machine/queue_uses.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 static struct queue_settings single_active(void)
@@ -208,7 +207,7 @@ static void leave_backlog(struct bench *b, uint8_t rules)
     consume_with_backlog(b, rules);
     lose_port(b, 1);
     restart(b);
-    assert_true(queue_machine_is_lingering(b->queues, 1));
+    assert_true(queue_machine_keeps_queue(b->queues, 1));
 }
 
 static void an_empty_queue_lingers_for_a_message_on_its_way(void **state)
@@ -218,7 +217,7 @@ static void an_empty_queue_lingers_for_a_message_on_its_way(void **state)
     configure(b, 1, auto_delete_with(RULE_LINGERS));
     attach(b, 1, 1, 1, 0);
     lose_port(b, 1);
-    assert_true(queue_machine_is_lingering(b->queues, 1));
+    assert_true(queue_machine_keeps_queue(b->queues, 1));
     configure(b, 1, auto_delete_with(RULE_LINGERS | RULE_RELEASED));
     assert_false(queue_machine_keeps_queue(b->queues, 1));
 }
@@ -259,7 +258,7 @@ static void a_backlog_lingers_after_a_declaration_without_a_consumer(void **stat
     ask_queue(b, 2, COMMAND_CLAIM, 1);
     lose_port(b, 1);
     pass(b, QUEUE_CLAIM_MS);
-    assert_true(queue_machine_is_lingering(b->queues, 1));
+    assert_true(queue_machine_keeps_queue(b->queues, 1));
 }
 
 static void a_new_leader_says_again_which_queues_are_unused(void **state)

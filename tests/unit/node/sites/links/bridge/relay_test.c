@@ -207,59 +207,6 @@ static void refused_links_look_ahead_only_within_the_budget(void **state)
     relay_close(&r);
 }
 
-static void a_stepwise_relay_pipelines_only_within_its_allowance(void **state)
-{
-    (void)state;
-    struct pair p;
-    struct relay r;
-    open_relay(&r, &p, 10);
-    r.is_stepwise = true;
-    forward(&r, &p, 1, 10, 1000);
-    assert_int_equal(r.in_flight, 1);
-    uint64_t size = r.held_bytes / r.held;
-    relay_allow_pipelining(&r, 3, UINT64_MAX);
-    relay_send(&r, p.client, 2, 1000);
-    assert_int_equal(r.in_flight, 3);
-    relay_confirmed(&r, 3, true, true, 1000);
-    relay_send(&r, p.client, 2, 1000);
-    assert_int_equal(r.in_flight, 1);
-    relay_allow_pipelining(&r, 100, 3 * size - 1);
-    relay_send(&r, p.client, 2, 1000);
-    assert_int_equal(r.in_flight, 2);
-    relay_allow_pipelining(&r, 100, UINT64_MAX);
-    relay_confirmed(&r, 5, true, false, 1000);
-    assert_int_equal(r.pipeline_messages, 0);
-    relay_close(&r);
-    pair_close(&p);
-}
-
-/* Returns how many messages a relay sets aside if its first, larger one is refused for a long time. */
-static uint64_t set_aside_after_refusals(uint64_t fitting_bytes)
-{
-    struct pair p;
-    struct relay r;
-    struct amqp_method m = method_publish("", "q", false);
-    open_relay(&r, &p, 2);
-    r.is_stepwise = true;
-    r.fitting_bytes = fitting_bytes;
-    relay_hold(&r, (struct delivery){.tag = 1},
-               held_message_create(&m.basic_publish, slice_of("\0\0", 2), slice_str("larger")));
-    forward(&r, &p, 2, 2, 1000);
-    relay_confirmed(&r, 1, false, false, 1000);
-    relay_send(&r, p.client, 2, 1000 + RELAY_TOO_LARGE_MS);
-    uint64_t count = r.undeliverable.count;
-    relay_close(&r);
-    pair_close(&p);
-    return count;
-}
-
-static void a_message_that_is_known_to_fit_is_not_overtaken(void **state)
-{
-    (void)state;
-    assert_int_equal(set_aside_after_refusals(strlen("larger")), 0);
-    assert_int_equal(set_aside_after_refusals(strlen("larger") - 1), 1);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,8 +218,6 @@ int main(void)
         cmocka_unit_test(the_rings_grow_in_the_middle),
         cmocka_unit_test(blocked_links_divide_one_budget),
         cmocka_unit_test(refused_links_look_ahead_only_within_the_budget),
-        cmocka_unit_test(a_stepwise_relay_pipelines_only_within_its_allowance),
-        cmocka_unit_test(a_message_that_is_known_to_fit_is_not_overtaken),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
