@@ -38,6 +38,11 @@ uint64_t custody_nodes(const struct topology *t, uint32_t group)
     return set_of(slice_of(placed->nodes, placed->count)) | (custody_of(t, group).former_nodes & ~UNKNOWN_NODES);
 }
 
+bool custody_is_recorded(const struct topology *t)
+{
+    return topology_level(t) >= LEVEL_OF_VERSION_1;
+}
+
 bool custody_knows_all_nodes(const struct topology *t, uint32_t group)
 {
     return topology_level(t) >= LEVEL_OF_VERSION_1 && !(custody_of(t, group).former_nodes & UNKNOWN_NODES);

@@ -23,6 +23,9 @@ struct custody {
 
 /* Returns the record of a valid group. */
 struct custody custody_of(const struct topology *t, uint32_t group);
+/* Returns false for data from before custody was recorded, whose state machine refuses the commands below. A member that is
+ * down must be removable before the level can rise, so their senders cannot wait for topology_level_is_supported(). */
+bool custody_is_recorded(const struct topology *t);
 
 /* Returns false only for a spare group that has no queues and nothing left to forward. */
 bool custody_holds_messages(const struct topology *t, uint32_t group);

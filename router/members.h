@@ -22,14 +22,15 @@ enum {
     PLACED_MAX = 9
 };
 /* Feature levels (decision 11). The cluster works at the lowest level of its members and never goes back. It serves no
- * clients below LEVEL_OLDEST_PEER, so only state machines and background tasks have to check for a lower level. */
+ * clients below LEVEL_OLDEST_PEER, and its background tasks wait for topology_level_is_supported(). Only code that reads
+ * or replays stored data names a lower level (tests/lint/old_levels.py). */
 enum {
     LEVEL_BEFORE_VERSION_1 = 12,            /* release 89d7b1b4 */
     LEVEL_OF_VERSION_1 = 13,                /* all formats that version 1.0 adds */
     LEVEL_OF_VERSION_1_1 = 14,              /* all formats that version 1.1 adds */
     LEVEL_OF_VERSION_1_2 = 15,              /* all formats that version 1.2 adds */
     LEVEL_OF_VERSION_1_3 = 16,              /* all formats that version 1.3 adds */
-    LEVEL_OLDEST_PEER = LEVEL_OF_VERSION_1, /* Older nodes are refused. */
+    LEVEL_OLDEST_PEER = LEVEL_OF_VERSION_1_2, /* Older nodes are refused. */
     LEVEL_NOW = LEVEL_OF_VERSION_1_3
 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };
@@ -89,6 +90,12 @@ bool member_is_current(const struct member *m);               /* It has joined, 
 uint32_t topology_member_count(const struct topology *t);     /* of current members */
 /* Returns true if the data is of a release before LEVEL_OLDEST_PEER, and the cluster has not raised its level yet. */
 bool topology_awaits_upgrade(const struct topology *t);
+/* Returns true if all formats and commands of LEVEL_OLDEST_PEER may be written. That is not so while the topology awaits
+ * an upgrade, nor before a new cluster has chosen its level. */
+static inline bool topology_level_is_supported(const struct topology *t)
+{
+    return topology_level(t) >= LEVEL_OLDEST_PEER;
+}
 /* Returns the witness, or 0 if the cluster has none that stays. */
 uint8_t topology_witness(const struct topology *t);
 /* Returns the current or removed member with this data directory, or 0. */

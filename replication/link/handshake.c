@@ -116,7 +116,7 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
     else if (h->level < l->params.oldest_level)
         snprintf(words, ERR_TEXT_SIZE,
                  "node %u runs an older release (feature level %u) that cannot work with node %u (level %u); upgrade "
-                 "all nodes to version 1.0.0 first, or upgrade with all nodes stopped; see docs/operate/upgrade.md",
+                 "all nodes to version 1.2.0 first, or upgrade with all nodes stopped; see docs/operate/upgrade.md",
                  h->node, h->level, l->params.node, l->params.level);
     else if (h->level < l->level)
         snprintf(words, ERR_TEXT_SIZE,

@@ -113,6 +113,7 @@ foreach(scenario rebuild-in-pieces late-queue late-half-message new-witness last
         stream-after-force held-queue full-rebuild)
     sim_seeds(${scenario} 1 3 20 warren-sim --swarm --scenario ${scenario} --run 1000)
 endforeach()
+sim_seeds(upgrade 1 20 100 warren-sim --swarm --scenario upgrade)
 sim_seeds(jms 1 5 100 warren-sim --swarm --scenario jms --run 1000)
 sim_seeds(snapshots 1 10 100 warren-sim --swarm --scenario snapshots --run 1000)
 sim_seeds(salvage 1 20 100 warren-sim --swarm --scenario salvage --run 1000)

@@ -267,7 +267,6 @@ static void io_opens(void *self, struct group_params *params)
     /* This trap needs a candidate that raises its term alone, as one of version 1.0 does. */
     params->faults.repair_off[15] = exception_if("lone-candidate", n->w->options.trap == TRAP_OLD_TERM);
     if (bugs->repair_off) params->faults.repair_off[bugs->repair_off] = true;
-    store_name_identities(params->store); /* also without a controller that raises the level */
     sim_loans_set_bounds(n->w, params->store);
     watch_machine(&n->groups[params->id], &params->machine);
 }

@@ -319,6 +319,7 @@ void controlled_compare(struct world *w, uint32_t group, const struct group_stat
 
 /* --- upgrade.c --- */
 bool upgrade_tells_levels(const struct world *w);
+void upgrade_tick(struct world *w);
 bool upgrade_at_rest(const struct world *w); /* the cluster works at today's level */
 
 /* --- client.c --- */

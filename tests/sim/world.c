@@ -286,6 +286,7 @@ static void tick(struct world *w)
     drain_disks(w, false);
     start_what_is_due(w);
     net_tick(w);
+    upgrade_tick(w);
     for (unsigned i = 0; i < w->client_count && !w->failed; i++) course_client_tick(w->clients[i]);
     for (unsigned i = 0; i < w->log_client_count && !w->failed; i++) log_client_tick(w->log_clients[i]);
     for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);

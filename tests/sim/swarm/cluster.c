@@ -70,7 +70,7 @@ static void note_annotation_limit(struct swarm *s, const struct sim_node *n, uin
         char field[sizeof "vhost=''" + TOPOLOGY_NAME_MAX];
         if (!record || record->group != group) continue;
         snprintf(field, sizeof field, "vhost=\"%s\"", vhost);
-        if (line && !strstr(line, field) && topology_level(node_topology(n)) >= LEVEL_OF_VERSION_1_2) continue;
+        if (line && !strstr(line, field)) continue;
         bool applies = line || queue_machine_limits_queue(m, STATE_ALL_ANNOTATIONS, record->id);
         if (applies && !*event) *event = history_begin(&s->history, EVENT_ANNOTATION_LIMIT, queue);
         if (applies || !*event) continue;
@@ -145,7 +145,8 @@ static void create_cluster(struct swarm *s)
         w->placement.nodes[node - 1] = node;
         w->nodes[node] = node_create(w, node);
         w->nodes[node]->data_id[1] = plan->site;
-        w->nodes[node]->level = plan->has_old_data ? LEVEL_BEFORE_VERSION_1 : LEVEL_NOW;
+        w->nodes[node]->level = plan->upgrades_under_load ? LEVEL_OLDEST_PEER : LEVEL_NOW;
+        if (plan->has_old_data) w->nodes[node]->level = LEVEL_BEFORE_VERSION_1;
         w->nodes[node]->witness = node == plan->witness;
         if (plan->zones) w->nodes[node]->zone = plan_zone_name(plan_zone_of(plan, node));
         w->nodes[node]->replace_failed_after_ms = plan->replace_failed_after_ms;

@@ -176,7 +176,7 @@ const char *health_unfinished(const struct swarm *s)
     if (witness_is_degraded(s)) return "degraded mode does not end";
     if (health_replica_lags(s)) return "a replica does not catch up";
     if (health_read_has_failed(s)) return "a read fails again and again";
-    if (!faults_are_over(s->faults) || cluster_level(s) != LEVEL_NOW) return "the feature level does not rise";
+    if (!faults_are_over(s->faults) || cluster_level(s) != s->w->nodes[1]->level) return "the feature level does not rise";
     for (uint8_t node = 1; s->plan.faults[FAULT_BIT_FLIP] && node <= s->w->node_count; node++)
         if (node_alive(s->w->nodes[node]) && !bit_flips_are_repaired(s->w->nodes[node]))
             return "a damaged replica is not repaired";

@@ -162,6 +162,7 @@ struct plan {
     unsigned replace_failed_after_ms; /* as cluster.replace_failed_after_ms */
     unsigned node_id_max;             /* If it is not 0, node IDs are reused soon. */
     bool has_old_data;                /* A scenario upgrades the cluster before its clients begin. */
+    bool upgrades_under_load;         /* The nodes begin at LEVEL_OLDEST_PEER, and are upgraded one by one. */
     /* Complete traces are compared with the history. Brief ones exercise retention, and come and go with the policies. */
     enum tracing { TRACING_OFF, TRACING_COMPLETE, TRACING_BRIEF } tracing;
     bool has_slow_readers; /* Consumers without acks leave output unread, also when their connections end. */

@@ -88,7 +88,7 @@ static void tick(struct swarm *s)
     if (copies_suspect_rollback(w)) workload_allow_gaps(s->kafka);
     swarm_quota_tick(s);
     shortage_check_blocks(s);
-    if (s->phase != PHASE_SETUP || cluster_level(s) == LEVEL_NOW) clients_tick(s);
+    if (s->phase != PHASE_SETUP || cluster_level(s) >= LEVEL_OLDEST_PEER) clients_tick(s);
     for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
     if (w->now_ms % HEALTH_CHECK_MS) return;
     health_check(s);
@@ -119,12 +119,23 @@ static void finish_phase(struct swarm *s, enum swarm_phase phase)
     }
 }
 
+/* The level rises in the middle of the load. The plan's faults provide the restarts. */
+static void upgrade_nodes(struct world *w, uint64_t load_ms)
+{
+    for (uint8_t id = 1; id <= w->node_count; id++)
+        if (load_ms == w->options.run_ms / 2 * id / w->node_count)
+            w->nodes[id]->level = w->nodes[id]->membership.level = LEVEL_NOW;
+}
+
 static void apply_load(struct swarm *s)
 {
     struct world *w = s->w;
     s->phase = PHASE_LOAD;
     if (s->plan.uses[USE_STREAM_PROTOCOL]) create_stream_clients(w);
-    for (uint64_t ms = 0; ms < w->options.run_ms && !w->failed; ms++) tick(s);
+    for (uint64_t ms = 0; ms < w->options.run_ms && !w->failed; ms++) {
+        if (s->plan.upgrades_under_load) upgrade_nodes(w, ms);
+        tick(s);
+    }
     for (unsigned done = 0; done < w->options.wipes && !w->failed; done++)
         for (uint64_t ms = 0; wipes_count_rejoined(s->wipes) <= done && !w->failed; ms++) {
             tick(s);
@@ -161,7 +172,8 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (options->wipes) plan_for_many_wipes(plan);
     if (options->mqtt) plan_for_mqtt(plan);
     plan_draw_zones(plan, options->witness ? 100 : options->wipes ? 0 : ZONES_PERCENT);
-    bool is_free = !exception_if("scripted-run", options->wipes || options->scenario);
+    bool has_script = options->scenario && strcmp(options->scenario, "upgrade") != 0;
+    bool is_free = !exception_if("scripted-run", options->wipes || has_script);
     bool is_plain = is_free && !exception_if("mqtt-or-kafka-run", options->mqtt || options->kafka);
     bool has_quotas = is_free && !exception_if("mqtt-or-witness-run", options->mqtt || options->witness);
     if (is_free) {

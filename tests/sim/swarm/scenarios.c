@@ -355,6 +355,12 @@ static void rebuild_in_pieces(const struct script *script)
     if (repair_status_of(n, group).counts.failures) world_fail(s->w, "the rebuild finds no source");
 }
 
+/* The setup has run at the oldest level that peers may have. The load follows, and with it the upgrade (run.c). */
+static void upgrade(const struct script *script)
+{
+    AWAIT(script, cluster_level(script->s) == LEVEL_OLDEST_PEER);
+}
+
 static void plan_pair_with_pieces(struct plan *plan)
 {
     plan->nodes = plan->witness = 3;
@@ -378,6 +384,7 @@ const struct scenario *scenario_find(const char *name)
                                                 {"late-forget", late_forget, false, false},
                                                 {"stream-after-force", stream_after_force, true, false},
                                                 {"old-move", old_move, false, true},
+                                                {"upgrade", upgrade, false, false},
                                                 {"rebuild-in-pieces", rebuild_in_pieces, true, false},
                                                 {"held-queue", held_queue, false, false},
                                                 {"full-rebuild", full_rebuild, true, false},
@@ -394,6 +401,8 @@ void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
         plan_for_salvage(plan);
         return;
     }
+    plan->upgrades_under_load = scenario->run == upgrade;
+    if (plan->upgrades_under_load) return;
     memset(plan->faults, 0, sizeof plan->faults);
     plan_for_many_wipes(plan);
     plan->zones = scenario->has_witness;

@@ -68,7 +68,7 @@ static void different_cluster_settings_are_refused_in_words_on_both_sides(void *
     struct {
         struct bench_setting setting;
         const char *words;
-    } cases[] = {{{.group_count = 9}, "cluster.groups differs"}, {{.oldest_level = 13}, "to version 1.0.0 first"}};
+    } cases[] = {{{.group_count = 9}, "cluster.groups differs"}, {{.oldest_level = 15}, "to version 1.2.0 first"}};
     for (size_t i = 0; i < 2; i++) {
         struct bench *b = bench_open();
         struct bench_node *one = node_open(b, 1, (struct bench_setting){0});
