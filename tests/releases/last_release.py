@@ -1,4 +1,4 @@
-"""Builds the last release from the history of this repository. All clones of a user share the result."""
+"""Builds earlier releases from the history of this repository. All clones of a user share the result."""
 
 import fcntl
 import os
@@ -6,8 +6,9 @@ import pathlib
 import subprocess
 import tempfile
 
-COMMIT, LEVEL = "89d7b1b4", 12      # the last release with a lower feature level; it is refused as a peer
-VERSION_1_0, LATEST = "d3352f2d", "a0778a49f"
+LATEST, LATEST_LEVEL = "97963559e", 15      # 1.2.0, from which a rolling upgrade starts
+VERSION_1_0 = "d3352f2d"                    # It writes old data for the tests, and is refused as a peer.
+COMMIT = "89d7b1b4"                         # Only long tests run it.
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "warren"
 # No optimisation, debug information or compiler cache: the result is built once.
@@ -53,5 +54,5 @@ def binary(commit: str = COMMIT) -> pathlib.Path:
 
 
 if __name__ == "__main__":
-    for release in filter(is_available, (COMMIT, VERSION_1_0, LATEST)):
+    for release in filter(is_available, (LATEST, VERSION_1_0)):
         print(binary(release))

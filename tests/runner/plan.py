@@ -94,11 +94,6 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
     def shared_system(name: str, *options: str) -> Step:
         return system(name, "quick", "-m", "not alone", *options, needs=("system-old-releases",))
 
-    def old_tests(name: str, commit: str, preset: str, needs: tuple[str, ...]) -> Step:
-        command = ["tests/releases/old_tests.py", commit, "--binary", str(ROOT / DIRECTORIES[preset] / "warrend"),
-                   f"--junitxml={junit_path(name)}"]
-        return Step(name, preset, PROGRAMS, command, needs=needs)
-
     wire = alone(ctest("wire", "asan", "warrend"))
     first_stage = [
         ctest("sim", "quick", "simulators", "-E", f"{PLANTED_FAULTS}|{MORE_SEEDS}"),
@@ -113,7 +108,8 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
         ctest("fuzz", "asan", "fuzzers"),
         # Otherwise the first test that needs a release would build it within its own time limit.
         Step("system-old-releases", "quick", (), [sys.executable, "tests/releases/last_release.py"], has_junit=False),
-        old_tests("system-tests-of-1.1", "a0778a49f", "quick", ("system-old-releases",)),
+        Step("system-tests-of-1.2", "quick", PROGRAMS, ["tests/releases/old_tests.py", f"--junitxml={junit_path('system-tests-of-1.2')}"],
+             needs=("system-old-releases",)),
         alone(system("system-alone", "quick", "-m", "alone", "--jobs=1")),
     ]
     return {
@@ -139,7 +135,6 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
             arm64("unit", "-L", "^unit$", "-E", NOT_EMULATED),
             arm64("sim", "-C", "emulated", "-L", "^sim-emulated$"),
             Step("system-release", "release", (), ["ha/release", "--allow-changes", "--jobs", str(jobs)], has_junit=False),
-            old_tests("system-tests-of-1.0", "d3352f2d", "release", ()),
             *long_system("system-long", "not (alone or timed)"),
             *map(alone, long_system("system-alone", "alone or timed")),
             alone(Step("kubernetes", "release", ("warrend",), ["tests/kubernetes/run", "--binary", "build/release/warrend"],

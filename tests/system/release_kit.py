@@ -10,6 +10,7 @@ import pytest
 import kit
 import mqtt_state
 import places
+from cluster import Cluster
 from cluster_node import Node
 
 RELEASES = places.ROOT / "tests" / "releases"
@@ -42,6 +43,20 @@ def check_transactions(node: Node, name: str) -> None:
     """Checks what the tarball with this name has beyond the contents of 1.1.0. It may restart the node."""
     if "1.2.0" in name:
         transaction_contents.check(node)
+
+
+def check_nothing_is_damaged(cluster: Cluster) -> None:
+    """Each replica has applied other entries with the old version, and has files that it wrote."""
+    for node in cluster.nodes:
+        path = f"/api/nodes/{node.name}/scrub"
+
+        def has_compared() -> bool:
+            node.change("POST", path)
+            kit.wait_for("the pass", lambda: not node.get_json(path)["scrub"]["request_running"], 60)
+            return bool(node.get_json(path)["comparisons"])
+        kit.wait_for("a comparison", has_compared)
+        status = node.get_json(path)
+        assert (status["mismatches"], status["scrub"]["found_files"]) == (0, 0), f"mismatches and damaged files of {node.name}"
 
 
 def package(folder: pathlib.Path) -> pathlib.Path:

@@ -152,7 +152,7 @@ def test_unread_replies_to_get_share_a_limit(kind):
 
 
 @pytest.mark.limit(600)     # The release may have to be built first.
-@pytest.mark.extended
+@pytest.mark.long
 def test_data_that_stopped_the_last_release():
     """Dead letters reach the target that they were waiting for, and later ones wait until the policy is corrected"""
     if not last_release.is_available():

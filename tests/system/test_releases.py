@@ -12,13 +12,14 @@ import kit
 import mqtt_kit
 import places
 from cluster import Cluster
-from release_kit import check_transactions, check_with_mqtt, kept_version
+from release_kit import check_nothing_is_damaged, check_transactions, check_with_mqtt
 
 RELEASES = places.ROOT / "tests" / "releases"
 sys.path[:0] = [str(RELEASES)]
 import backup_contents  # noqa: E402
 import cluster_contents  # noqa: E402
 import contents  # noqa: E402
+import killed_contents  # noqa: E402
 
 CHECKS = {"caa49d8": contents.check, "df0d79b": backup_contents.check, "89d7b1b4": check_with_mqtt, "d3352f2d": check_with_mqtt,
           "a0778a49f": check_with_mqtt, "1.2.0": check_with_mqtt}
@@ -46,8 +47,7 @@ def test_kept_folders(release: str) -> None:
         node, = cluster.nodes
         kit.start(cluster, node)
         members = node.get_json("/api/cluster/members")
-        assert members["level"] == members["members"][0]["level"] > 12
-        assert node.get_json("/api/overview")["compatibility_version"] == kept_version(release)
+        assert members["level"] == members["members"][0]["level"] >= 16
         CHECKS[release](node)
         with kit.connected(node) as connection:
             assert connection.server_properties.get("cluster_id")
@@ -85,3 +85,12 @@ def test_upgrade_with_all_nodes_stopped(last_member: str) -> None:
             kit.wait_for("the removal", lambda: first.change("DELETE", "/api/cluster/members/3") is None)
         cluster.wait_ready(kit.READY_TIMEOUT, [1, 2])
         cluster_contents.check(first)
+
+
+@pytest.mark.parametrize("release", ["d3352f2d", "1.2.0"])
+def test_cluster_that_was_killed_under_load(release: str) -> None:
+    """The nodes replay the release's logs, deliver every confirmed message, and agree with each other"""
+    with unpacked(f"killed-{release}", nodes=3) as cluster:
+        kit.start(cluster, *cluster.nodes)
+        killed_contents.check(cluster)
+        check_nothing_is_damaged(cluster)
