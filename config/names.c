@@ -46,6 +46,7 @@ static const struct {
     /* identity */
     {"prevent_startup_if_node_was_reset", "a node that has lost its data rejoins under a new node ID"},
     {"feature_flags.*", "features are enabled automatically once all nodes support them"},
+    {"compatibility_version", "version 1.3 has removed it; delete the line once all nodes have been upgraded"},
     {"deprecated_features.permit.*", "features that RabbitMQ deprecates are always available"},
     {"permit_deprecated_features.*", "features that RabbitMQ deprecates are always available"},
     /* resources */

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "router/members_internal.h"
+#include "router/retention_upgrade.h"
 
 static const struct {
     const char *key;
@@ -18,8 +19,6 @@ static const struct {
     {SETTING_DISCONNECTED_TIMEOUT, SETTING_ENFORCED},
     /* A queue keeps this for its whole lifetime, so it must not depend on the node that declares the queue. */
     {SETTING_QUEUE_DEFAULTS, SETTING_ENFORCED},
-    /* A program must get the same behaviour from every node. */
-    {SETTING_COMPATIBILITY_VERSION, SETTING_ENFORCED},
     /* An operator must be able to change these while the cluster cannot commit anything. */
     {"cluster.allow_degraded", SETTING_COMPARED},
     {"raft.election_timeout_ms", SETTING_COMPARED},
@@ -217,7 +216,7 @@ static void decide_values(struct topology *t)
     buf_close(&decided);
     t->members->replicas = (uint8_t)cluster_setting_number(t, SETTING_REPLICAS, t->members->replicas);
     CHECK(t->members->replicas <= PLACED_MAX);
-    compatibility_update(t);
+    retention_update_rules(t);
 }
 
 void cluster_settings_set_fact(struct topology *t, const char *key, const char *value)
@@ -258,7 +257,7 @@ void cluster_settings_follow_members(struct topology *t)
         if (!is_server(&t->members->of[node])) store_list(t->members, node, (struct slice){0});
     /* The last server that a failure has left does not speak for the others. */
     if (count_servers(t->members) > 1) decide_values(t);
-    else compatibility_update(t);
+    else retention_update_rules(t);
 }
 
 /* --- copies and snapshots --- */

@@ -17,7 +17,6 @@
 #define SETTING_NODE_TIMEOUT "cluster.node_timeout_ms"
 #define SETTING_DISCONNECTED_TIMEOUT "consumer_disconnected_timeout"
 #define SETTING_QUEUE_DEFAULTS "quorum_queue.rabbitmq_defaults"
-#define SETTING_COMPATIBILITY_VERSION "compatibility_version"
 
 /* A key with this prefix describes one server, so the cluster has no value for it. */
 #define SETTING_OWN_PREFIX "own."

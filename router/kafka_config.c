@@ -1,8 +1,12 @@
 #include "router/kafka_config.h"
 
+#include <stdlib.h>
+
+#include "base/check.h"
 #include "base/field_table.h"
 #include "base/hash.h"
-#include "router/kafka_topic.h"
+#include "router/json.h"
+#include "router/kafka_settings.h"
 #include "router/members.h"
 #include "router/topology_internal.h"
 
@@ -78,4 +82,40 @@ void kafka_config_inherit(struct topology *t, const struct topology_command *bin
     if (topic.type != 'S' || !slice_equal(topic.bytes, bind->source)) return;
     const struct queue_record *first = kafka_topic_partition(t, bind->vhost, bind->source, 0);
     if (first && configure(t, stream, kafka_topic_config(t, first))) policy_changed(t);
+}
+
+static bool asks_for_compaction(const struct queue_record *stream, const json_t *config)
+{
+    struct kafka_cleanup cleanup;
+    struct table_value key;
+    struct slice list = json_text(config, KAFKA_CLEANUP_KEY);
+    if (list.data && kafka_cleanup_parse(list, &cleanup)) return cleanup.compacts;
+    return table_find(stream->arguments, slice_str("x-compaction-key"), &key) && key.type == 'S' && key.bytes.size;
+}
+
+/* Only strings are kept. Other values count as absent, and their text could differ between versions of the JSON library. */
+static void drop_segment_ms(struct topology *t, const struct queue_record *stream, json_t *config)
+{
+    json_t *kept = json_object(), *value;
+    const char *key;
+    json_object_foreach(config, key, value)
+        if (json_is_string(value) && strcmp(key, "segment.ms") != 0) json_object_set(kept, key, value);
+    char *text = json_dumps(kept, JSON_COMPACT | JSON_SORT_KEYS);
+    CHECK(text);
+    configure(t, stream, slice_str(text));
+    free(text);
+    json_decref(kept);
+}
+
+void kafka_config_drop_segment_ms(struct topology *t)
+{
+    const struct queue_entry *entry;
+    for (uint64_t cursor = 0; (entry = ordered_next(&t->queues, &cursor));) {
+        const struct queue_record *stream = &entry->base;
+        struct slice text = stream->is_log ? kafka_topic_config(t, stream) : (struct slice){0};
+        json_t *config = text.size ? json_of(text, NULL) : NULL;
+        if (json_object_get(config, "segment.ms") && !asks_for_compaction(stream, config))
+            drop_segment_ms(t, stream, config);
+        json_decref(config);
+    }
 }

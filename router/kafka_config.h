@@ -27,4 +27,8 @@ void kafka_config_alter(struct topology *t, const struct topology_command *c, bo
 /* Call it for each new binding. A stream that was created for a topic gets the configuration that the topic has by now. */
 void kafka_config_inherit(struct topology *t, const struct topology_command *bind);
 
+/* Removes segment.ms from the configuration of each stream that asks for no compaction. Policies are not considered,
+ * because replicated state must not depend on a node's library for regular expressions. */
+void kafka_config_drop_segment_ms(struct topology *t);
+
 #endif

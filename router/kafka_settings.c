@@ -3,9 +3,9 @@
 #include <stdlib.h>
 
 #include "base/split.h"
-#include "router/compatibility.h"
 #include "router/json.h"
 #include "router/members.h"
+#include "router/retention_upgrade.h"
 
 enum { SEGMENT_MS_MIN = 1000 /* Every stream segment costs two files. */ };
 
@@ -105,7 +105,7 @@ void kafka_topic_apply_config(const struct topology *t, const struct queue_recor
     apply_cleaning_times(config, settings);
     if (find_cleanup(config, &cleanup)) apply_cleanup(cleanup, settings);
     else if (has_limit && settings->compaction.mode) settings->compaction.mode = COMPACTION_AND_RETENTION;
-    if (!settings->compaction.mode && !compatibility_has(t, BEHAVIOUR_SEGMENT_MS)) settings->log_run_ms = segment_ms;
+    if (!settings->compaction.mode && retention_has_old_rules(t)) settings->log_run_ms = segment_ms;
     json_decref(config);
 }
 

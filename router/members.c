@@ -4,6 +4,7 @@
 #include "router/legacy.h"
 #include "router/members_internal.h"
 #include "router/policy.h"
+#include "router/retention_upgrade.h"
 
 struct members *members_create(uint32_t group_count)
 {
@@ -260,11 +261,10 @@ static void raise_level(struct topology *t, const struct topology_command *c, bo
     if (r->reply_code || !change) return;
     if (t->members->level < LEVEL_OF_LINKS && c->group >= LEVEL_OF_LINKS) cluster_identity_create(t);
     uint16_t old_level = t->members->level;
-    const char *data_version = compatibility_of_data(t);
+    struct retention_origin origin = retention_origin_of(t);
     t->members->level = (uint16_t)c->group;
-    compatibility_record_data(t, data_version);
     custody_note_upgrade(t, old_level);
-    policy_note_upgrade(t, old_level);
+    retention_note_upgrade(t, origin);
     custody_note_unknown_past(t);
     if (t->members->level >= LEVEL_OF_VERSION_1) lives_follow_members(t);
     policy_changed(t); /* arguments of queues may mean more from here on */
@@ -404,6 +404,6 @@ bool members_restore(struct topology *t, struct reader *r)
         if (!restore_member(t, r)) return false;
     if (!placed_restore(t, r)) return false;
     if (level >= LEVEL_OF_VERSION_1 && !(cluster_settings_restore(t, r) && custody_restore(t, r))) return false;
-    compatibility_update(t);
+    retention_update_rules(t);
     return true;
 }

@@ -40,7 +40,7 @@ struct members {
     bool seeded;
     uint8_t replicas;
     uint16_t level;
-    uint8_t compatibility; /* derived by compatibility_update() */
+    bool has_old_retention; /* derived by retention_update_rules() */
     struct member of[MEMBERS_MAX];
     struct slice settings[MEMBERS_MAX]; /* owned lists (cluster_settings.h): the cluster's, then by node */
     struct placed_group *groups;        /* the meta group and the spare groups included */
@@ -67,13 +67,6 @@ void cluster_settings_close(struct members *members);
 void cluster_settings_unshare(struct members *members); /* Gives a shallow copy lists of its own. */
 void cluster_settings_encode(const struct topology *t, struct buf *b);
 bool cluster_settings_restore(struct topology *t, struct reader *r);
-
-/* compatibility.c */
-void compatibility_update(struct topology *t); /* Call it when the level or the cluster's settings may have changed. */
-/* Returns the constant name of the version that the data has without the operator's setting. */
-const char *compatibility_of_data(const struct topology *t);
-/* Records that version for data whose feature level has just been set, and updates. */
-void compatibility_record_data(struct topology *t, const char *version);
 
 /* custody.c */
 void custody_note_placement(struct topology *t, uint32_t group,

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/field_table.h"
-#include "router/compatibility.h"
 #include "router/dead_letter_queue.h"
 #include "router/jms.h"
 #include "router/json.h"
@@ -13,6 +12,7 @@
 #include "router/pattern.h"
 #include "router/policy_alternates.h"
 #include "router/queue_defaults.h"
+#include "router/retention_upgrade.h"
 #include "router/setting_syntax.h"
 #include "router/topology_internal.h"
 #include "router/withheld_policy.h"
@@ -230,8 +230,7 @@ static const struct policy *compacting_policy(const struct topology *t, const st
 static struct policy_fallback fallback_of(const struct topology *t, const struct policy_list *list,
                                           const struct policy *best, const struct queue_record *stream)
 {
-    if (!best || suits_streams(best) || topology_level(t) < LEVEL_OF_VERSION_1_1 ||
-        !compatibility_has(t, BEHAVIOUR_POLICY_FALLBACK))
+    if (!best || suits_streams(best) || topology_level(t) < LEVEL_OF_VERSION_1_1 || retention_has_old_rules(t))
         return (struct policy_fallback){0};
     for (const struct policy *p = best + 1; p < list->items + list->count; p++) {
         if (!slice_equal(p->item->vhost, stream->vhost)) break;
@@ -271,9 +270,9 @@ static void withhold_outranked(struct topology *t, const struct policy_list *lis
     }
 }
 
-void policy_note_upgrade(struct topology *t, uint16_t old_level)
+void policy_withhold_outranked(struct topology *t)
 {
-    if (old_level >= LEVEL_OF_VERSION_1_1 || topology_level(t) < LEVEL_OF_VERSION_1_1 || !t->last_queue_id) return;
+    if (!t->last_queue_id) return;
     const struct policies *p = policies_of(t);
     withhold_outranked(t, &p->lists[0]);
     withhold_outranked(t, &p->lists[1]);
@@ -512,21 +511,24 @@ static void complete_retry(const struct policy_match *m, const struct queue_reco
     if (settings->delayed_retry_min_ms < 0) settings->delayed_retry_min_ms = DEFAULT_FIRST_RETRY_MS;
 }
 
-/* An operator's policy can ask for the default even where the cluster keeps the behaviour of version 1.0. */
-static void add_jms_failure_defaults(const struct topology *t, const struct policy_match *m,
-                                     const struct queue_record *queue, struct queue_settings *settings)
+static bool asks_for_dead_letter_queue(const struct policy_match *m, const struct queue_record *queue)
 {
     struct table_value v;
     const json_t *value = policy_key_value(m, DEAD_LETTER_QUEUE_KEY);
+    if (value) return json_is_true(value);
+    if (table_find(queue->arguments, slice_str(DEAD_LETTER_QUEUE_ARGUMENT), &v)) return v.type == 't' && v.integer;
+    return jms_is_queue(queue) && !queue->exclusive;
+}
+
+static void add_jms_failure_defaults(const struct topology *t, const struct policy_match *m,
+                                     const struct queue_record *queue, struct queue_settings *settings)
+{
     const struct setting_row *limit = setting_of_key("delivery-limit");
-    bool is_default = compatibility_has(t, BEHAVIOUR_JMS_FAILURES);
-    bool is_declared =
-        table_find(queue->arguments, slice_str(DEAD_LETTER_QUEUE_ARGUMENT), &v) && v.type == 't' && v.integer;
-    if (value ? json_is_true(value) : is_default && is_declared)
+    if (asks_for_dead_letter_queue(m, queue))
         dead_letter_queue_apply(queue, has_argument(queue, limit) || policy_key_value(m, limit->key), settings);
     /* Without a limit, there are no attempts to save, and a message that always fails would slow its queue for ever. */
     bool waits = settings->delivery_limit >= 0 &&
-                 ((settings->rules & RULE_JMS_FAILURES) || (is_default && !settings->is_log && jms_is_queue(queue)));
+                 ((settings->rules & RULE_JMS_FAILURES) || (!settings->is_log && jms_is_queue(queue)));
     if (waits && !settings->delayed_retry && topology_level(t) >= LEVEL_OF_VERSION_1_2 && !has_retry_type(m, queue))
         jms_apply_redelivery_delay(settings);
 }
@@ -552,8 +554,6 @@ bool policy_queue_arguments(const struct topology *t, const struct queue_record 
     if (level >= LEVEL_OF_VERSION_1 && !out->is_log) jms_apply_defaults(queue, out);
     if (dead_letter_queue_has_name(queue->name)) lift_delivery_limit(queue, out);
     if (level >= LEVEL_OF_VERSION_1_1) add_jms_failure_defaults(t, &m, queue, out);
-    if (level >= LEVEL_OF_VERSION_1_2 && (out->is_log || out->keeps) && !compatibility_has(t, BEHAVIOUR_OFFSET_GAPS))
-        out->rules |= RULE_REUSES_OFFSETS;
     return true;
 }
 

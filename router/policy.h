@@ -44,8 +44,8 @@ uint64_t policy_version(const struct topology *t);
 
 /* Returns true if the command sets or clears a policy, an operator policy or the configuration of a Kafka topic. */
 bool policy_is_changed_by(const struct topology_command *c);
-/* Call it when the feature level of the topology has changed from `old_level`. */
-void policy_note_upgrade(struct topology *t, uint16_t old_level);
+/* Withholds each policy that one for queues outranks from the streams that exist now (withheld_policy.h). */
+void policy_withhold_outranked(struct topology *t);
 
 /* Of a policy that is to be set; false: `r` (may be NULL) has 400 and RabbitMQ's words. */
 bool policy_check_definition(const json_t *definition, bool of_operator, struct topology_result *r);

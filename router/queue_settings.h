@@ -31,7 +31,7 @@ enum queue_rule {
     /* These two are for the auto-delete queues that an extension keeps (extension.h); from feature level 14 on. */
     RULE_LINGERS = 16,  /* It outlives its last consumer until it is released. */
     RULE_RELEASED = 32, /* The settings that add this rule release a queue that is lingering. */
-    RULE_REUSES_OFFSETS = 64, /* Offsets do not jump after a fork (compatibility.h); from feature level 15 on. */
+    RULE_REUSES_OFFSETS = 64, /* Offsets do not jump after a fork. Only version 1.2 has stored this rule. */
     QUEUE_RULES = 127,
 };
 

@@ -1,4 +1,3 @@
-#include "router/compatibility.h"
 #include "router/site.h"
 
 #include "base/hash.h"
@@ -7,6 +6,7 @@
 #include "router/members_internal.h"
 #include "router/policy.h"
 #include "router/recreation_internal.h"
+#include "router/retention_upgrade.h"
 #include "router/shovel_sources.h"
 
 enum {
@@ -222,12 +222,10 @@ void topology_take_over(struct topology *t, const struct topology *local, uint64
     CHECK(t->group_count == local->group_count);
     CHECK(t->spare_count == local->spare_count);
     CHECK(index > t->index);
-    uint16_t old_level = topology_level(t);
-    /* The programs of the source come along, so its own setting counts too. */
-    const char *data_version = old_level ? compatibility_version(t) : compatibility_of_data(t);
+    struct retention_origin origin = retention_origin_of(t);
+    origin.defaults_to_old_rules = origin.has_old_rules; /* The choice of the source's operator comes along. */
     take_members(t, local);
-    compatibility_record_data(t, data_version);
-    policy_note_upgrade(t, old_level);
+    retention_note_upgrade(t, origin);
     /* The cluster has been up all the time, as far as non-durable queues are concerned. */
     for (unsigned node = 0; node < LIVES_MAX; node++)
         t->lives[node] = (struct life){local->lives[node].epoch, local->lives[node].epoch != 0};

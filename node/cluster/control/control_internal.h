@@ -126,7 +126,6 @@ void custody_report_tick(struct broker *b, uint32_t group, struct custody_report
 struct own_settings {
     uint64_t checked_index;      /* of the topology */
     uint64_t logged_differences; /* their hash */
-    const char *logged_version;  /* of compatibility_version() */
     bool is_sent;
 };
 /* Call it regularly on shard 0. */

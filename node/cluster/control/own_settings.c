@@ -4,7 +4,6 @@
 #include "node/cluster/control/control_internal.h"
 #include "node/system/logger/logger.h"
 #include "router/cluster_settings.h"
-#include "router/compatibility.h"
 
 const char *broker_placement_tag(const struct broker *b)
 {
@@ -33,16 +32,6 @@ static void log_differences(struct broker *b)
                     cluster_setting_scope(d.key) == SETTING_ENFORCED ? "the cluster's value stays in effect; " : "");
 }
 
-/* A cluster that has always had the latest behaviour logs nothing. */
-static void log_compatibility(struct broker *b, struct own_settings *state)
-{
-    const char *version = compatibility_version(b->params.topology);
-    if (version == state->logged_version || (!state->logged_version && compatibility_is_current(b->params.topology)))
-        return;
-    state->logged_version = version;
-    broker_note(b, LOG_INFO, "cluster compatibility version=%s", version);
-}
-
 static void on_recorded(void *arg)
 {
     ((struct own_settings *)arg)->is_sent = false;
@@ -56,7 +45,6 @@ void own_settings_tick(struct broker *b, struct own_settings *state)
     if (state->is_sent || state->checked_index == topology_index(t) || topology_level(t) < LEVEL_OF_VERSION_1) return;
     if (!broker_topology_is_caught_up(b) || broker_is_witness(b, node) || !member_is_current(topology_member(t, node)))
         return;
-    log_compatibility(b, state);
     uint64_t differences = hash_differences(b);
     /* A server that was left alone with a differing value makes it the cluster's by being restarted with it. */
     bool insists = differences && !state->checked_index && topology_placed(t, 0)->count == 1;

@@ -26,7 +26,6 @@
 #include "node/sites/backup/backup.h"
 #include "node/sites/standby/standby.h"
 #include "router/cluster_identity.h"
-#include "router/compatibility.h"
 
 enum {
     BACKUP_READ_PARTS = 16, /* reads that one request has open at once */
@@ -59,7 +58,6 @@ struct beginning {
     struct site_base base;
     struct cluster_identity identity;
     uint16_t level;
-    const char *compatibility_version;
 };
 
 static void begun(void *arg, const struct site_base *base, bool lacks_previous, const struct err *failure)
@@ -83,7 +81,6 @@ static void identify(struct shard *s, void *arg)
     const struct topology *t = broker_topology(shard_broker(s));
     cluster_identity_read(t, b->configured_name, &b->identity);
     b->level = topology_level(t);
-    b->compatibility_version = compatibility_version(t);
 }
 
 static json_t *lost_groups_json(const struct site_base *base)
@@ -110,7 +107,6 @@ static json_t *beginning_json(const struct beginning *b)
     json_put(o, "timeline", json_number(b->base.timeline));
     json_put(o, "taken_at_ms", json_number(b->base.wall_ms));
     json_put(o, "level", json_number(b->level));
-    if (b->level >= LEVEL_OF_VERSION_1_2) json_put(o, "compatibility_version", json_string(b->compatibility_version));
     json_put(o, "group_count", json_number(b->base.group_count));
     json_put(o, "spares", json_number(b->base.spares));
     for (uint32_t group = 0; group < b->base.group_count; group++)

@@ -46,7 +46,6 @@ static void put_identity(json_t *o, struct http *h)
     json_put(o, "product_version", json_string(p->version));
     json_put(o, "rabbitmq_version", json_string(p->version));
     program_put(o);
-    json_put(o, "compatibility_version", json_string(cluster_compatibility_version(h)));
     json_put(o, "cluster_name", cluster_name_json(h));
     const char *queue_type = p->config->default_queue_type;
     json_put(o, "default_queue_type", json_string(*queue_type ? queue_type : "classic"));

@@ -83,7 +83,6 @@ static json_t *progress_json(struct http *h)
     json_put(o, "copied_bytes", json_number(p.status.copied_bytes));
     json_put(o, "copy_bytes", json_number(p.status.copy_bytes));
     json_put(o, "group_count", json_number(node_settings(h->params.node)->placement.group_count));
-    json_put(o, "compatibility_setting", json_string(h->params.config->compatibility_version));
     json_put(o, "member_count", json_number(p.member_count));
     json_put(o, "body_max", json_number((uint64_t)h->params.management->body_max));
     return o;

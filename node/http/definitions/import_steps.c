@@ -6,7 +6,6 @@
 #include "node/http/definitions/destinations.h"
 #include "node/http/definitions/rehearsal.h"
 #include "node/http/state/shards.h"
-#include "router/compatibility.h"
 #include "router/json.h"
 #include "router/members.h"
 
@@ -109,10 +108,6 @@ static bool plan_binding_first(struct import_steps *steps, const struct import_s
         struct limits after = limits_of(r, vhost_of(s, o), o);
         if (is_lifted(&before[i], &after)) lifted = o;
         if (before[i].dead_letters) set_add(steps->relays, json_text(o, "name"));
-    }
-    if (lifted && !cluster_has_behaviour(s->http, BEHAVIOUR_RISK_REFUSALS)) {
-        warn_of_order(s, vhost_of(s, lifted), "an import binds queues before it lifts their limits");
-        lifted = NULL;
     }
     if (lifted)
         buf_printf(reason,

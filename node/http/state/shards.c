@@ -2,7 +2,6 @@
 #include "base/mem.h"
 #include "node/http/request/interruption.h"
 #include "node/http/state/shards.h"
-#include "router/compatibility.h"
 #include "router/members.h"
 
 void each_shard(struct http *h, void (*call)(struct shard *s, void *arg), void *arg)
@@ -70,36 +69,6 @@ uint16_t cluster_level(struct http *h)
     uint16_t level = 0;
     shard_call_any(node_shard(h->params.node, 0), learn_level, &level);
     return level;
-}
-
-static void learn_compatibility(struct shard *s, void *version)
-{
-    *(const char **)version = compatibility_version(broker_topology(shard_broker(s)));
-}
-
-const char *cluster_compatibility_version(struct http *h)
-{
-    const char *version = "";
-    shard_call_any(node_shard(h->params.node, 0), learn_compatibility, &version);
-    return version;
-}
-
-struct behaviour_query {
-    enum behaviour behaviour;
-    bool is_present;
-};
-
-static void learn_behaviour(struct shard *s, void *arg)
-{
-    struct behaviour_query *query = arg;
-    query->is_present = compatibility_has(broker_topology(shard_broker(s)), query->behaviour);
-}
-
-bool cluster_has_behaviour(struct http *h, enum behaviour behaviour)
-{
-    struct behaviour_query query = {.behaviour = behaviour};
-    shard_call_any(node_shard(h->params.node, 0), learn_behaviour, &query);
-    return query.is_present;
 }
 
 void members_open(struct http *h, struct members *m)

@@ -5,7 +5,6 @@
 #include <stdint.h>
 
 #include "node/http/request/service.h"
-#include "router/compatibility.h"
 
 enum { HTTP_SLICE = 256 /* records that one call on a shard walks over: it must not hold up the shard's clients */ };
 
@@ -19,8 +18,6 @@ void members_open(struct http *h, struct members *m);
 void members_close(struct members *m);
 uint32_t members_count(struct http *h);
 uint16_t cluster_level(struct http *h); /* the feature level */
-const char *cluster_compatibility_version(struct http *h); /* a constant text, as in router/compatibility.h */
-bool cluster_has_behaviour(struct http *h, enum behaviour behaviour);
 /* --- on the shard's thread --- */
 /* A member's name, also when it was never met since this node started; "unknown" if nobody told it. */
 const char *member_name(struct shard *s, uint8_t node);

@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "node/protocols/rules/object_budget.h"
 #include "node/queue/machine/transaction_command.h"
-#include "router/compatibility.h"
 #include "router/members.h"
 
 static const char refused[] = "a queue refused a message because it is full, paused or deleted";
@@ -53,7 +52,7 @@ bool transaction_reserve(struct transaction *t, size_t size)
         return false;
     }
     const struct principal *p = t->publisher->principal;
-    if (!t->bytes) t->account = compatibility_has(access_topology(p), BEHAVIOUR_MEMORY_REFUSALS) ? p->account : NULL;
+    if (!t->bytes) t->account = p->account;
     if (t->account && !object_reserve_transaction(p, size)) {
         t->lacks_memory = true;
         transaction_fail(t, TRANSACTION_NO_MEMORY);

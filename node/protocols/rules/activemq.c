@@ -3,16 +3,7 @@
 #include "base/split.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/rules/ignored.h"
-#include "router/compatibility.h"
 #include "router/jms.h"
-
-/* Returns false, and reports `what`, if the cluster keeps the behaviour of version 1.0. */
-static bool follows_convention(struct principal *p, enum ignored_kind kind, struct slice what)
-{
-    if (compatibility_has(access_topology(p), BEHAVIOUR_ACTIVEMQ_CONVENTIONS)) return true;
-    ignored_report(p, kind, what, "ActiveMQ's conventions are off while compatibility_version is 1.0");
-    return false;
-}
 
 /* --- Names --- */
 
@@ -55,18 +46,12 @@ static const char *find_unsupported_in_list(const struct principal *p, struct ac
     return receives && has_queue(list) && *count > 1 ? "a consumer can have several topics, but only one queue" : NULL;
 }
 
-enum activemq_syntax activemq_syntax_of_topic(struct principal *p, struct slice topic)
-{
-    bool is_wildcard = activemq_ends_in_wildcard(topic) && follows_convention(p, IGNORED_DESTINATION, topic);
-    return is_wildcard ? ACTIVEMQ_WILDCARD : ACTIVEMQ_LITERAL;
-}
-
 enum rule_result activemq_resolve(struct principal *p, struct slice exchange, struct activemq_name *name, bool receives,
                                   enum activemq_syntax *syntax)
 {
     unsigned count = 1;
     bool is_list = activemq_is_list(name->text) && !names_existing_queue(p, *name) &&
-                   !names_subscribed_topic(p, exchange, *name) && follows_convention(p, IGNORED_DESTINATION, name->text);
+                   !names_subscribed_topic(p, exchange, *name);
     /* A queue may have the list as its name. */
     if (is_list && !name->is_topic && access_when_current(p, RULE_DONE) == RULE_WAIT) return RULE_WAIT;
     const char *reason =
@@ -79,7 +64,7 @@ enum rule_result activemq_resolve(struct principal *p, struct slice exchange, st
         *syntax = ACTIVEMQ_LIST;
     } else {
         if (is_list) activemq_find_part(*name, 0, name);
-        if (receives && name->is_topic) *syntax = activemq_syntax_of_topic(p, name->text);
+        if (receives && name->is_topic && activemq_ends_in_wildcard(name->text)) *syntax = ACTIVEMQ_WILDCARD;
     }
     return RULE_DONE;
 }
@@ -138,18 +123,12 @@ enum rule_result activemq_prepare(struct publisher *publisher, struct slice exch
 
 /* --- Virtual topics --- */
 
-static bool find_virtual_key(struct principal *p, struct slice queue, uint8_t space[TOPOLOGY_NAME_MAX],
-                             struct slice *key)
-{
-    return activemq_virtual_key(queue, space, key) && follows_convention(p, IGNORED_DESTINATION, queue);
-}
-
 enum rule_result activemq_check_virtual(struct principal *p, struct slice exchange, struct slice queue,
                                         struct refusal *refusal)
 {
     uint8_t space[TOPOLOGY_NAME_MAX];
     struct binding binding = {.source = exchange, .destination = queue};
-    if (!find_virtual_key(p, queue, space, &binding.routing_key) || access_find_queue(p, queue)) return RULE_DONE;
+    if (!activemq_virtual_key(queue, space, &binding.routing_key) || access_find_queue(p, queue)) return RULE_DONE;
     enum rule_result result = declare_check_binding(p, &binding, refusal);
     if (result == RULE_DONE) result = access_check(p, AUTH_READ, RESOURCE_QUEUE, queue, refusal);
     return result == RULE_DONE ? declare_find_exchange(p, exchange, refusal) : result;
@@ -162,7 +141,7 @@ enum rule_result activemq_plan_virtual(struct principal *p, struct slice exchang
 {
     struct binding binding = {.source = exchange, .destination = queue};
     *plan = (struct declare_plan){.action = DECLARE_NOTHING};
-    if (!find_virtual_key(p, queue, space, &binding.routing_key)) return RULE_DONE;
+    if (!activemq_virtual_key(queue, space, &binding.routing_key)) return RULE_DONE;
     enum rule_result result = access_check(p, AUTH_READ, RESOURCE_QUEUE, queue, refusal);
     if (result == RULE_DONE) result = access_when_current(p, RULE_DONE);
     if (result == RULE_DONE && !jms_queue_has_binding(access_topology(p), access_vhost(p), queue))
@@ -199,7 +178,7 @@ uint64_t activemq_read_delay(struct principal *p, struct slice headers)
     if (!headers.size || !memmem(headers.data, headers.size, prefix, sizeof prefix - 1)) return 0;
     for (size_t i = 0; i < sizeof unsupported / sizeof *unsupported; i++)
         if (asks_for_something(headers, unsupported[i])) activemq_ignore_schedule(p, unsupported[i]);
-    if (!asks_for_something(headers, ACTIVEMQ_DELAY_HEADER) || !follows_convention(p, IGNORED_DELAY, name)) return 0;
+    if (!asks_for_something(headers, ACTIVEMQ_DELAY_HEADER)) return 0;
     CHECK(amqp_table_find(headers, ACTIVEMQ_DELAY_HEADER, &v));
     if (amqp_mark_number(&v, &number) && number <= (int64_t)AMQP_DELAY_MS_MAX) return number > 0 ? (uint64_t)number : 0;
     ignored_report(p, IGNORED_DELAY, name, "it must be a number of milliseconds, up to ten years");

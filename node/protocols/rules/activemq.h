@@ -1,5 +1,5 @@
 /* ActiveMQ's conventions as bindings, routing keys and delays. The protocols decide which clients get them.
- * What Warren does not support is ignored and logged, and so are all conventions while the cluster behaves like 1.0.
+ * What Warren does not support is ignored and logged.
  *
  * Thread: the session's. All arguments are borrowed. `exchange` is the exchange of the protocol's topics. */
 #ifndef WARREN_NODE_RULES_ACTIVEMQ_H
@@ -15,9 +15,6 @@
  * subscription has that very name. A list with one part becomes that part. May wait, but never refuses. */
 enum rule_result activemq_resolve(struct principal *p, struct slice exchange, struct activemq_name *name, bool receives,
                                   enum activemq_syntax *syntax);
-
-/* Returns how to read the single topic of a subscription. */
-enum activemq_syntax activemq_syntax_of_topic(struct principal *p, struct slice topic);
 
 /* Checks that the client may publish to every part of `list`, whose queues need not exist yet. */
 enum rule_result activemq_check_targets(struct principal *p, struct slice exchange, struct activemq_name list,

@@ -5,7 +5,6 @@
 #include "base/mem.h"
 #include "base/u64.h"
 #include "node/access/auth/auth.h"
-#include "router/compatibility.h"
 #include "router/creator.h"
 
 enum {
@@ -71,7 +70,7 @@ static bool is_definition(enum object_kind kind)
 static bool fits(const struct principal *p, const struct demand *d)
 {
     const struct object_budget *b = p->account->budget;
-    if (!b->memory || !compatibility_has(access_topology(p), BEHAVIOUR_MEMORY_REFUSALS)) return true;
+    if (!b->memory) return true;
     uint64_t clients = atomic_load(&b->totals->client_bytes);
     uint64_t definitions = object_definition_bytes(b->totals, footprint_total(access_topology(p)));
     struct memory_objects objects = {.all_bytes = clients + definitions,

@@ -209,7 +209,7 @@ enum stomp_progress stomp_on_subscribe(struct stomp_session *s, const struct sto
     if (d.syntax == ACTIVEMQ_LIST && d.kind != STOMP_TO_TOPIC)
         return stomp_reject(s, "Invalid destination", NULL,
                             "A subscription can have several topics, but only one queue.\n");
-    if (d.syntax == ACTIVEMQ_WILDCARD) d.syntax = activemq_syntax_of_topic(&s->principal, d.key);
+    if (d.syntax == ACTIVEMQ_WILDCARD && !activemq_ends_in_wildcard(d.key)) d.syntax = ACTIVEMQ_LITERAL;
     struct stomp_consumer consumer = {.kind = d.kind, .key_syntax = d.syntax};
     report_subscription_name(s, f, d.kind);
     if (!read_consumer(s, f, &consumer)) return STOMP_DONE;

@@ -2,7 +2,6 @@
  * the queue's group; the answer is given when both are done. */
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/port_internal.h"
-#include "router/compatibility.h"
 #include "router/members.h"
 #include "router/queue_arguments.h"
 
@@ -324,10 +323,9 @@ static bool bind_history(struct question *q, struct broker *b)
     return true;
 }
 
-static bool awaits_policy(const struct question *q, const struct broker *b)
+static bool awaits_policy(const struct question *q)
 {
     struct topology_command command;
-    if (!compatibility_has(b->params.topology, BEHAVIOUR_POLICY_WAIT)) return false;
     return topology_command_decode(buf_slice(&q->command), &command) && policy_is_changed_by(&command);
 }
 
@@ -352,7 +350,7 @@ static void change_replied(struct question *q, struct broker *b, const struct ef
         touch_and_answer(q, &reply);
     } else if (e->code == REPLY_OK && q->change_type == TOPOLOGY_QUEUE_DECLARE && q->channel && !is_made(b, e)) {
         configure_queue(q, b, e);
-    } else if (e->code == REPLY_OK && e->consumer && awaits_policy(q, b)) {
+    } else if (e->code == REPLY_OK && e->consumer && awaits_policy(q)) {
         q->created = change_has_created(e->result);
         wait_for_lagging_leader(q);
     } else if (e->code == REPLY_OK && q->deletes_anyway && q->channel) {

@@ -4,7 +4,6 @@
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/unacked_budget.h"
-#include "router/compatibility.h"
 #include "router/members.h"
 
 enum {
@@ -91,8 +90,7 @@ void vhost_states_close(struct vhost_states *s, struct broker *b)
 
 static bool has_kind(const struct broker *b, unsigned kind)
 {
-    const struct topology *t = b->params.topology;
-    return state_flag(kind) || (topology_level(t) >= LEVEL_OF_VERSION_1_2 && compatibility_has(t, BEHAVIOUR_MEMORY_REFUSALS));
+    return state_flag(kind) || topology_level(b->params.topology) >= LEVEL_OF_VERSION_1_2;
 }
 
 static bool is_exceeded(const struct vhost_states *s, struct broker *b, unsigned kind)

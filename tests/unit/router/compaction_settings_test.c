@@ -49,21 +49,6 @@ static void assert_keeps_last_values(struct queue_settings s, size_t header_size
     assert_true(s.log_age_ms < 0 && s.max_length_bytes < 0);
 }
 
-static void data_from_version_1_0_ignores_the_age_of_segments(void **state)
-{
-    (void)state;
-    for (int level = LEVEL_OF_VERSION_1; level <= LEVEL_OF_VERSION_1_1; level++) {
-        struct topology *t = topology_at((uint16_t)level);
-        struct topology_command tell = member_tell_command(1, S("w@1"), S(""), S(""), S(""));
-        tell.group = LEVEL_NOW;
-        accepted(t, tell);
-        accepted(t, members_level_command(LEVEL_NOW));
-        int64_t segment_ms = settings_of(t, KAFKA_CONFIG_ARGUMENT, "{\"segment.ms\":\"5000\"}").log_run_ms;
-        assert_int_equal(segment_ms == 5000, level == LEVEL_OF_VERSION_1_1);
-        topology_destroy(t);
-    }
-}
-
 static void no_policy_deletes_a_last_value(void **state)
 {
     (void)state;
@@ -149,7 +134,6 @@ static void version_1_keeps_everything_instead(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(data_from_version_1_0_ignores_the_age_of_segments),
         cmocka_unit_test(no_policy_deletes_a_last_value),
         cmocka_unit_test(a_limit_beside_the_key_applies),
         cmocka_unit_test(priorities_do_not_matter),

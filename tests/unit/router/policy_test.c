@@ -416,6 +416,36 @@ static bool has_jms_default(struct topology *t, const char *name, bool durable)
 }
 
 /* A node of version 1.0 would show a dead-letter queue to anybody whose pattern matches its name. */
+static struct queue_settings settings_with(const struct topology *t, struct slice arguments)
+{
+    struct queue_record queue = {.vhost = S("/"), .name = S("q"), .durable = true, .arguments = arguments};
+    struct queue_settings settings;
+    assert_true(policy_queue_arguments(t, &queue, &settings));
+    return settings;
+}
+
+static void every_durable_jms_queue_keeps_its_failed_messages(void **state)
+{
+    (void)state;
+    struct topology *t = topology_create(1);
+    raise_level(t, LEVEL_OF_VERSION_1);
+    raise_level(t, LEVEL_NOW);
+    struct queue_settings settings = settings_with(t, BYTES("\5x-jmst\1")); /* as version 1.0 has declared it */
+    assert_true(settings.has_dead_letter_exchange);
+    assert_int_equal(settings.delivery_limit, 6);
+    assert_int_equal(settings.delayed_retry, DELAYED_RETRY_IN_ORDER);
+    assert_int_equal(settings.delayed_retry_max_ms, 1000);
+    settings = settings_with(t, BYTES("\5x-jmst\1\22x-jms-dead-letterst\0"));
+    assert_false(settings.has_dead_letter_exchange);
+    assert_int_equal(settings.delayed_retry, DELAYED_RETRY_DISABLED);
+    settings = settings_with(t, BYTES("\5x-jmst\1\22x-jms-dead-letterst\0\20x-delivery-limitb\3"));
+    assert_int_equal(settings.delayed_retry, DELAYED_RETRY_IN_ORDER);
+    settings = settings_with(t, BYTES("\5x-jmst\1\24x-delayed-retry-typeS\0\0\0\10disabled"));
+    assert_int_equal(settings.delayed_retry, DELAYED_RETRY_DISABLED);
+    assert_int_equal(settings_with(t, S("")).delayed_retry, DELAYED_RETRY_DISABLED);
+    topology_destroy(t);
+}
+
 static void the_default_of_jms_waits_for_the_upgrade(void **state)
 {
     (void)state;
@@ -494,6 +524,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_stream_passes_over_a_policy_for_queues_but_not_by_an_upgrade),
+        cmocka_unit_test(every_durable_jms_queue_keeps_its_failed_messages),
         cmocka_unit_test(the_default_of_jms_waits_for_the_upgrade),
         cmocka_unit_test(policies_do_not_delete_a_dead_letter_queue),
         cmocka_unit_test(only_a_policy_for_dead_letters_limits_them),

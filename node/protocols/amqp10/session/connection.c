@@ -1,6 +1,5 @@
 /* The connection's lifecycle, its timers and its table of functions. */
 #include "node/protocols/amqp10/session/internal.h"
-#include "router/compatibility.h"
 
 enum { TRIM_INTERVAL_MS = 5000 };
 
@@ -41,9 +40,7 @@ static void list_consumer(const struct amqp10_link *link, struct access_recheck 
     struct slice exchange = amqp10_name_slice(&node.exchange), key;
     uint8_t space[TOPOLOGY_NAME_MAX];
     const struct amqp10_connection *c = link->session->connection;
-    if (link->subscription.is_lookup && c->settings->activemq_conventions &&
-        compatibility_has(access_topology(&c->principal), BEHAVIOUR_ACTIVEMQ_CONVENTIONS) &&
-        slice_is(exchange, AMQP10_TOPIC_EXCHANGE))
+    if (link->subscription.is_lookup && c->settings->activemq_conventions && slice_is(exchange, AMQP10_TOPIC_EXCHANGE))
         node.syntax = ACTIVEMQ_LIST;
     for (unsigned i = 0; amqp10_address_binding_key(&node, i, space, &key); i++)
         access_recheck_binding(recheck, exchange, key);

@@ -98,7 +98,7 @@ static const char *parse_to(struct amqp10_connection *c, struct amqp10_address *
     return error;
 }
 
-/* The meaning of a topic such as "London,UK" changes with the compatibility version and with its subscriptions. */
+/* The meaning of a topic such as "London,UK" changes with its subscriptions. */
 static bool has_ambiguous_topic(const struct amqp10_link *link)
 {
     const struct amqp10_address *node = &link->node;

@@ -9,7 +9,6 @@
 #include "base/mem.h"
 #include "replication/cluster/placement.h"
 #include "router/cluster_identity.h"
-#include "router/compatibility.h"
 #include "router/site.h"
 
 /* --- the checksum ---
@@ -109,8 +108,6 @@ json_t *backup_index_create(const struct topology *t, uint32_t group_count, cons
     json_set_u64(index, "timeline", cut->timeline);
     json_set_u64(index, "taken_at_ms", cut->wall_ms);
     json_set_u64(index, "level", topology_level(t));
-    if (topology_level(t) >= LEVEL_OF_VERSION_1_2)
-        json_object_set_new(index, "compatibility_version", json_string(compatibility_version(t)));
     json_set_u64(index, "group_count", group_count);
     json_set_u64(index, "spares", cut->spares);
     archived_cut_put_lost(cut, index);
