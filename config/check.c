@@ -242,12 +242,12 @@ static int check(struct config *c, struct err *err)
 int config_check(struct config *c, struct err *err)
 {
     struct err own;
-    config_protocols_skip_secrets(c);
     config_oauth2_decide(c);
     int code = config_check_ldap(c, &own);
     if (!code) code = config_secrets_read(c, &own);
     if (!code) code = check(c, &own);
     if (!code) code = config_check_advertised(c, &own);
+    if (!code) code = config_check_data_markers(c, &own);
     if (!code) return 0;
     config_locate(c, &own);
     if (err) *err = own;

@@ -165,12 +165,11 @@ struct config_listeners {
     bool nodelay, keepalive;
     struct config_websocket web;
     bool plugin;               /* enabled_plugins asks for the default port. */
-    bool mentioned;            /* One of the protocol's keys is set. */
-    bool off, awaits_consent;  /* There are no listeners of either kind; the reason is an upgrade. */
+    bool off;                  /* There are no listeners of either kind. */
     char error[ERR_TEXT_SIZE]; /* The first invalid value, which matters only if the protocol is not off. */
 };
 
-/* In the data directory. It records that the OAuth 2 settings take effect there; see oauth2_consent.c. */
+/* In the data directory. It records that the OAuth 2 settings take effect there; see data_markers.c. */
 #define CONFIG_OAUTH2_FILE "oauth2"
 
 enum { CONFIG_LONG_VALUES_MAX = 256 << 10 };
@@ -181,11 +180,11 @@ struct config_oauth2 {
     struct config_pair keys[CONFIG_PAIRS_MAX], page_keys[CONFIG_PAIRS_MAX]; /* auth_oauth2.* and management.oauth_* */
     char long_values[CONFIG_LONG_VALUES_MAX]; /* Certificates and scope lists from advanced.config. */
     uint32_t long_values_end;                 /* The offset of the last terminator. */
-    bool off, awaits_consent;                 /* The chain leaves the backend out; the reason is an upgrade. */
+    bool off;                                 /* The chain leaves the backend out. */
     char error[ERR_TEXT_SIZE];                /* The first invalid line, which matters only if the backend is used. */
 };
 
-/* In the data directory. It records that the LDAP settings take effect there; see ldap.c. */
+/* In the data directory. It records that the LDAP settings take effect there; see data_markers.c. */
 #define CONFIG_LDAP_FILE "ldap"
 
 enum config_ldap_query {
@@ -202,7 +201,7 @@ struct config_ldap {
     char enabled[CONFIG_TEXT_MAX];
     struct config_pair keys[CONFIG_PAIRS_MAX];
     char queries[CONFIG_LDAP_QUERY_COUNT][CONFIG_LDAP_QUERY_SIZE]; /* Erlang terms; empty: not set. */
-    bool off, awaits_consent;  /* The chain leaves the backend out; the reason is an upgrade. */
+    bool off;                  /* The chain leaves the backend out. */
     char error[ERR_TEXT_SIZE]; /* The first invalid line, which matters only if the backend is used. */
 };
 

@@ -54,12 +54,14 @@ enum config_protocol config_protocol_of(const char *key); /* CONFIG_PROTOCOLS: t
 /* Returns `code` for the keys that always take effect. For the others, config_check_protocol() decides whether an error
  * counts. */
 int config_protocol_defer_error(struct config *c, const char *key, int code, const struct err *err);
-void config_protocols_skip_secrets(struct config *c); /* Before secrets are decrypted. */
 int config_check_protocol(struct config *c, enum config_protocol p, struct err *err); /* After the plugins are loaded. */
 /* See config_plugin_address(). */
 bool config_protocol_address(const struct config *c, enum config_protocol p, bool web, char address[CONFIG_TEXT_MAX]);
 
-/* oauth2_consent.c */
+/* data_markers.c. Call it after the listeners have been placed. */
+int config_check_data_markers(const struct config *c, struct err *err);
+
+/* oauth2_check.c */
 bool config_oauth2_owns(const char *key);    /* It takes effect only if the OAuth 2 backend is used. */
 void config_oauth2_decide(struct config *c); /* Before secrets are decrypted. */
 int config_check_oauth2(struct config *c, struct err *err);
@@ -113,8 +115,6 @@ void config_lone_node_listen(struct config *c);
 
 /* names.c: returns Warren's spelling of a value for which RabbitMQ has several, or else `value`. */
 const char *config_other_value(const char *name, const char *value);
-/* Returns true if the data directory has a file of this name. */
-bool config_has_data_file(const struct config *c, const char *name);
 /* Returns true if `text` ends with `end`. */
 bool config_ends_with(const char *text, const char *end);
 

@@ -1,8 +1,7 @@
 /* The keys of MQTT and Web MQTT. */
 #define MQTT protocols[CONFIG_PROTOCOL_MQTT]
 {"mqtt.enabled", KEY_TEXT, AT(MQTT.enabled), "auto", 0, 0,
- "Whether MQTT's keys and plugins take effect. With `auto` they do, unless a version without MQTT already had "
- "them.",
+ "Whether MQTT's keys and plugins take effect. With `auto` they do.",
  .choices = "auto|true|false", .section = "MQTT"},
 {"mqtt.listeners.tcp.", KEY_LIST, AT(MQTT.tcp), "", 0, CONFIG_LIST_MAX - 1,
  "An MQTT listener without TLS. Default: port 1883 if an MQTT plugin is enabled.",

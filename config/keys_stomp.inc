@@ -1,8 +1,7 @@
 /* The keys of STOMP and Web STOMP. */
 #define STOMP protocols[CONFIG_PROTOCOL_STOMP]
 {"stomp.enabled", KEY_TEXT, AT(STOMP.enabled), "auto", 0, 0,
- "Whether STOMP's keys and plugins take effect. With `auto` they do, unless a version without STOMP already had "
- "them.",
+ "Whether STOMP's keys and plugins take effect. With `auto` they do.",
  .choices = "auto|true|false", .section = "STOMP"},
 {"stomp.listeners.tcp.", KEY_LIST, AT(STOMP.tcp), "", 0, CONFIG_LIST_MAX - 1,
  "A STOMP listener without TLS. Default: port 61613 if a STOMP plugin is enabled.",

@@ -116,12 +116,7 @@ int config_check_ldap(struct config *c, struct err *err)
     bool wanted = config_uses_backend(c, AUTH_BACKEND_LDAP), has_other = has_entry_without_ldap(c);
     if (wanted && disabled && !has_other)
         return (int)err_set(err, ERR_INVALID, "auth_ldap.enabled = false leaves auth_backends without a backend");
-    c->ldap.awaits_consent = wanted && has_other && strcmp(c->ldap.enabled, "auto") == 0 &&
-                             config_has_data_file(c, "identity") && !config_has_data_file(c, CONFIG_LDAP_FILE);
-    c->ldap.off = !wanted || disabled || c->ldap.awaits_consent;
-    if (c->ldap.awaits_consent)
-        config_warn(c, "LDAP stays disabled because this node's previous version ignored it; check the auth_ldap keys, "
-                       "then set auth_ldap.enabled = true to let the directory's users log in");
+    c->ldap.off = !wanted || disabled;
     if (!c->ldap.off) return *c->ldap.error ? (int)err_set(err, ERR_INVALID, "%s", c->ldap.error) : 0;
     for (size_t i = 0; i < c->secret_count; i++)
         if (is_ldap_key(c->secrets[i].name)) *c->secrets[i].name = '\0';

@@ -1,17 +1,12 @@
-/* The protocols that plugins enable, STOMP and MQTT: whether their keys take effect, and which listeners follow.
- *
- * Versions without such a protocol ignored its keys and plugins. An upgrade must neither open a port nor fail because of
- * them, so they take effect on the data of such a version only after the operator has set the key `enabled`. */
-#include <unistd.h>
-
+/* The protocols that plugins enable, STOMP and MQTT: whether their keys take effect, and which listeners follow. */
 #include "config/config_internal.h"
 
 static const struct {
-    const char *title, *prefix, *web_prefix, *file;
+    const char *prefix, *web_prefix;
     int port, web_port;
 } protocols[CONFIG_PROTOCOLS] = {
-    [CONFIG_PROTOCOL_STOMP] = {"STOMP", "stomp", "web_stomp", CONFIG_STOMP_FILE, 61613, 15674},
-    [CONFIG_PROTOCOL_MQTT] = {"MQTT", "mqtt", "web_mqtt", CONFIG_MQTT_FILE, 1883, 15675},
+    [CONFIG_PROTOCOL_STOMP] = {"stomp", "web_stomp", 61613, 15674},
+    [CONFIG_PROTOCOL_MQTT] = {"mqtt", "web_mqtt", 1883, 15675},
 };
 
 /* Returns what follows "PREFIX." in `key`, or NULL. */
@@ -35,31 +30,8 @@ int config_protocol_defer_error(struct config *c, const char *key, int code, con
     enum config_protocol p = config_protocol_of(key);
     if (p == CONFIG_PROTOCOLS) return code;
     struct config_listeners *l = &c->protocols[p];
-    l->mentioned = true;
     if (code && !*l->error) snprintf(l->error, sizeof l->error, "%s", err->text);
     return 0;
-}
-
-bool config_has_data_file(const struct config *c, const char *name)
-{
-    char path[CONFIG_PATH_MAX];
-    snprintf(path, sizeof path, "%s/%s", c->data_dir, name);
-    return access(path, F_OK) == 0;
-}
-
-static bool needs_consent(const struct config *c, enum config_protocol p)
-{
-    return strcmp(c->protocols[p].enabled, "auto") == 0 && config_has_data_file(c, "identity") &&
-           !config_has_data_file(c, protocols[p].file);
-}
-
-void config_protocols_skip_secrets(struct config *c)
-{
-    for (enum config_protocol p = 0; p < CONFIG_PROTOCOLS; p++) {
-        if (!needs_consent(c, p)) continue;
-        for (size_t i = 0; i < key_count; i++)
-            if (config_protocol_of(keys[i].name) == p) config_secret_forget(c, keys[i].name);
-    }
 }
 
 bool config_list_is_set(const char (*list)[CONFIG_TEXT_MAX])
@@ -105,13 +77,7 @@ static int check_values(const struct config *c, enum config_protocol p, struct e
 int config_check_protocol(struct config *c, enum config_protocol p, struct err *err)
 {
     struct config_listeners *l = &c->protocols[p];
-    l->awaits_consent = (l->mentioned || l->plugin) && needs_consent(c, p);
-    l->off = l->awaits_consent || strcmp(l->enabled, "false") == 0;
-    if (l->awaits_consent)
-        config_warn(c,
-                    "%s stays disabled because this node's previous version ignored its keys and plugins; "
-                    "set %s.enabled = true to open the %s listeners",
-                    protocols[p].title, protocols[p].prefix, protocols[p].title);
+    l->off = strcmp(l->enabled, "false") == 0;
     if (l->off) return 0;
     place_listeners(c, p);
     int code = check_values(c, p, err);

@@ -314,7 +314,6 @@ static int prepare(struct node_settings *settings, struct node_listeners *listen
     went_wrong(logging_open(&settings->logger, c, o->check_only, &err), c, &err, &wrong);
     settings_listeners(listeners, c);
     went_wrong(settings_read_defaults(settings, c, &err), c, &err, &wrong);
-    settings->oauth2_awaits_consent = c->oauth2.awaits_consent;
     struct outside *outside;
     went_wrong(outside_open(&outside, c, settings, &err), c, &err, &wrong);
     went_wrong(take_definitions(settings, c, definitions, &err), c, &err, &wrong);

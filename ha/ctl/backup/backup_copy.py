@@ -21,7 +21,6 @@ POLL_INTERVAL = 0.1     # seconds
 UNREADABLE = 500        # the HTTP status
 SALVAGE_BYTES = 16 << 10    # of each read in a file that is unreadable in part
 INDEX_KEYS = ("cluster_id", "cluster_name", "cut", *backup_folder.NUMBERS)
-OPTIONAL_KEYS = ("compatibility_version",)
 
 Item = typing.TypeVar("Item")
 Result = typing.TypeVar("Result")
@@ -63,7 +62,6 @@ class Copier:
         for segment, copy in zip(segments, copies):
             files[segment.group] += [{"file": part.number, **file._asdict()} for part, file in zip(segment.parts, copy)]
         return {"format": backup_folder.FORMAT, **{key: self.base.facts[key] for key in INDEX_KEYS},
-                **{key: self.base.facts[key] for key in OPTIONAL_KEYS if key in self.base.facts},
                 **{key: self.base.facts[key] for key in ("lost_groups", "sources") if self.base.facts.get(key)},
                 "groups": [{"group": group, "files": files[group]} for group in groups]}
 

@@ -4,7 +4,7 @@ import json
 import pathlib
 import typing
 
-from ..cli.outcome import CONFIGURATION, DATA, Failure
+from ..cli.outcome import DATA, Failure
 from . import backup_verify
 from .backup_source import BaseCopy, Incomplete
 
@@ -38,10 +38,7 @@ def _listed(base: BaseCopy, group: int, copy: pathlib.Path) -> list[dict[str, ty
     except Failure as failure:
         if failure.code == DATA:
             raise Incomplete(f"the manifest of Raft group {group} cannot be read: {failure.text}") from None
-        listed = base.segments(group)
-        if listed is None:
-            raise Failure(f"a backup of a cluster with version 1.0 needs warrend on this machine: {failure.text}", CONFIGURATION) from None
-        return listed
+        return base.segments(group)
 
 
 def segments_of(base: BaseCopy, group: int, copy: pathlib.Path) -> list[Segment]:

@@ -26,6 +26,6 @@ def repair(call: Call, folder: pathlib.Path, target: pathlib.Path) -> backup_gap
 
 
 def write_links_file(folder: pathlib.Path, cut: str) -> None:
-    """Scripts for version 1.0 start the links of a partial restore by importing this file."""
+    """An import of this file starts the links of a partial restore."""
     if any(entry["component"] in LINK_COMPONENTS for entry in backup_verify.definitions(folder)["parameters"]):
         pathlib.Path(f"restore-{cut}.links.json").write_text(json.dumps({STARTS_LINKS: True}) + "\n", encoding="ascii")

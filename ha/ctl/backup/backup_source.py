@@ -6,7 +6,7 @@ import time
 import typing
 import urllib.parse
 
-from ..cli.outcome import Failure, Refused, Unreachable
+from ..cli.outcome import Failure, Unreachable
 from ..client.api import Api
 from .backup_folder import Index
 
@@ -73,15 +73,11 @@ class BaseCopy:
             offset += len(reply) - SIZE_FIELD
             yield reply[SIZE_FIELD:]
 
-    def segments(self, group: int) -> list[dict[str, typing.Any]] | None:
-        """Returns the segments that a group's manifest names, or None if the node is too old to tell."""
+    def segments(self, group: int) -> list[dict[str, typing.Any]]:
+        """Returns the segments that a group's manifest names."""
         api = self._api.duplicate()
         try:
             return list(api.post("/api/backup/segments", {**self._name, "group": group}))
-        except Refused as refused:
-            if refused.status not in (404, 405):
-                raise
-            return None
         finally:
             api.connection.close()
 

@@ -14,7 +14,6 @@ import typing
 from ..cli import escape
 from ..cli.call import Call
 from ..cli.outcome import CONFIGURATION, DATA, TEMPORARY, BadUsage, Failure, TimedOut
-from ..client import compatibility
 from . import backup_verify, work_folder
 from .archive_progress import ReplayProgress
 
@@ -179,22 +178,10 @@ class Store:
             progress.end()
 
 
-def _predates_proxies(call: Call) -> bool:
-    """Version 1.0 used no proxy, so its scripts may have one that refuses the store. A command that reaches no cluster obeys it."""
-    if not _variable("https_proxy", "HTTPS_PROXY", "http_proxy", "HTTP_PROXY"):
-        return False
-    try:
-        return compatibility.follows_1_0(call.api)
-    except Failure:
-        return False
-    finally:
-        call.api.connection.close()     # The node may close it before the next request.
-
-
 @contextlib.contextmanager
 def opened(call: Call, location: str, cache: Json | None = None) -> typing.Iterator[Store]:
     """The credentials go through a pipe, because other users can read a command line."""
-    settings = {**destination(call, location), "predates_proxies": is_url(location) and _predates_proxies(call)}
+    settings = destination(call, location)
     warrend = backup_verify.start_warrend(["--object-store"], source=subprocess.PIPE)
     try:
         store = Store(call, location, warrend)

@@ -14,7 +14,6 @@ from ..cli.call import Call
 from ..cli.formatters import Report
 from ..cli.outcome import CONFIGURATION, DATA, TEMPORARY, BadUsage, Failure, Refused, TimedOut, Unreachable
 from ..cli.progress import Progress
-from ..client import compatibility
 from ..client.api import Api
 from ..commands import OWN, command
 from ..recovery.integrity_text import plural, size
@@ -32,8 +31,6 @@ START_KEYS = ("cluster_id", "cut", *backup_folder.NUMBERS)
 SUPPLY_HEAD = struct.Struct("<QI")      # the file's size, and the number of bytes that follow
 RESUME = "warrenctl restore resume"
 NEW_USERS = "The cluster now has the users of the backup, so log in as one of its administrators."
-NOT_EMPTY = "cluster is not empty"
-HAS_DEFINITIONS = f"{NOT_EMPTY}, because it has"    # The node says this if it has found no messages.
 REPEAT = "Repeat this command to continue the restore, or run 'warrenctl restore cancel'"
 
 State = dict[str, typing.Any]
@@ -158,27 +155,6 @@ def send(call: Call, folder: pathlib.Path, index: Index) -> list[str]:
     return transfer.notes
 
 
-def send_keeping(call: Call, folder: pathlib.Path, index: Index, replaced: restore_target.Replaced, saved: pathlib.Path) -> list[str]:
-    """Like send(), but saves the cluster's definitions first, and so accepts a cluster that has some, as version 1.0 did."""
-    was_saved = saved.exists()
-    replaced.save(saved)
-    try:
-        return send(call, folder, index)
-    except Refused as refused:
-        if HAS_DEFINITIONS not in refused.text or not replaced.is_new_cluster():
-            if refused.status == 409 and not was_saved:     # The cluster is unchanged.
-                saved.unlink()
-            if NOT_EMPTY in refused.text:
-                raise Failure(replaced.explain(refused.text), DATA) from None     # the exit code of version 1.0
-            raise
-    try:
-        replaced.empty_cluster()
-        return send(call, folder, index)
-    except Failure as failure:
-        failure.text += replaced.undo_emptying(saved)
-        raise
-
-
 def restore_repaired(call: Call, folder: pathlib.Path, index: Index) -> Report:
     """Restores a valid copy of the backup, and resumes the cluster. Raises a Failure with the exit code PARTIAL if it lacks anything."""
     with contextlib.ExitStack() as stack:
@@ -187,12 +163,8 @@ def restore_repaired(call: Call, folder: pathlib.Path, index: Index) -> Report:
         gaps = backup_repair.repair(call, folder, repaired := parent / "repaired")
         count, valid_index = backup_verify.verify(repaired)["messages"]["total"], backup_folder.read_index(repaired)
         assert valid_index
-        replaced, saved = restore_target.Replaced(call, repaired), pathlib.Path(f"restore-{index['cut']}.kept.json")
-        # An interrupted restore may have replaced the cluster's compatibility_version already.
-        state = call.api.get("/api/restore")
-        inherits_1_0 = state.get("compatibility_setting") == "auto" and compatibility.backup_follows_1_0(index)
-        keeps = inherits_1_0 or compatibility.follows_1_0(call.api) or (saved.exists() and state["role"] != "alone")
-        notes = send_keeping(call, repaired, valid_index, replaced, saved) if keeps else send(call, repaired, valid_index)
+        replaced = restore_target.Replaced(call, repaired)
+        notes = send(call, repaired, valid_index)
         with contextlib.suppress(OSError):      # The report names the command that starts the links without this file.
             backup_repair.write_links_file(repaired, index["cut"])
     call.api.connection.close()     # The node may have closed it meanwhile.
@@ -202,12 +174,11 @@ def restore_repaired(call: Call, folder: pathlib.Path, index: Index) -> Report:
         resumed = resume(call)
     except Failure as failure:
         raise Failure("\n".join([f"the cluster was not resumed: {failure.text}", restored, *lacks, *notes, *replaced.lines(),
-                                 f"To finish, run '{RESUME}'" + (f", and import {saved}." if keeps else ".")]),
+                                 f"To finish, run '{RESUME}'."]),
                       failure.code, data={"result": "error", "message": failure.text, "messages": count, **gaps}) from None
-    refused = replaced.put_back(saved) if keeps else []
-    lines = [f"{restored} {resumed.text}", *notes, *replaced.lines(), *lacks, *refused]
+    lines = [f"{restored} {resumed.text}", *notes, *replaced.lines(), *lacks]
     data = {**resumed.data, "messages": count, **backup_folder.summary(index), **gaps, "deleted_definitions": replaced.names()}
-    if gaps or refused:
+    if gaps:
         raise backup_gaps.partial(lines, data)
     return Report("\n".join(lines), data)
 

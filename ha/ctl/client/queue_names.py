@@ -10,7 +10,8 @@ def dead_letter_queue_of(queue: dict[str, Any]) -> str | None:
     """Returns where the default for JMS queues moves the failing messages of a queue in a listing, or None if it does not apply."""
     arguments, policy = queue.get("arguments") or {}, queue.get("effective_policy_definition") or {}
     name = f"{DEAD_LETTER_PREFIX}{queue['name']}"
-    is_wanted = policy.get("jms-dead-letters", arguments.get("x-jms-dead-letters")) is True
+    by_default = arguments.get("x-jms") is True and not queue.get("exclusive")
+    is_wanted = policy.get("jms-dead-letters", arguments.get("x-jms-dead-letters", by_default)) is True
     has_exchange = "dead-letter-exchange" in policy or "x-dead-letter-exchange" in arguments
     is_ordinary = queue.get("durable") and not queue.get("auto_delete") and queue.get("type") != "stream"
     can_have_one = not queue["name"].startswith(DEAD_LETTER_PREFIX) and len(name.encode(errors="replace")) <= NAME_MAX

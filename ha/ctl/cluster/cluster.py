@@ -37,7 +37,6 @@ def cluster_data(call):
                        for node in running for resource in facts.alarms_of(node)],
             "cluster_name": overview.get("cluster_name", ""),
             "cluster_tags": overview.get("cluster_tags") or [],
-            **{key: overview[key] for key in ["compatibility_version"] if key in overview},
             "cpu_cores": {node["name"]: node.get("processors", 0) for node in running},
             "disk_nodes": sorted(node["name"] for node in nodes), "feature_flags": flags,
             "listeners": {node["name"]: [listener for listener in listeners if listener["node"] == node["name"]]
@@ -96,8 +95,7 @@ def cluster_status(call):
     none = f"(none) on the running nodes; unknown on {', '.join(silent)}" if silent else "(none)"
     sections = [
         ("Basics", [f"Cluster name: {data['cluster_name']}",
-                    f"Total CPU cores available cluster-wide: {sum(data['cpu_cores'].values())}",
-                    *([f"Compatibility version: {data['compatibility_version']}"] if "compatibility_version" in data else [])]),
+                    f"Total CPU cores available cluster-wide: {sum(data['cpu_cores'].values())}"]),
         *([("Warnings", data["warnings"])] if "warnings" in data else []),
         ("Cluster Tags", tag_lines(data["cluster_tags"])),
         *([("Standby", status_lines(data["standby"]))] if "standby" in data else []),

@@ -9,7 +9,6 @@ from ..client import facts, queue_names
 from ..client.api import path_of
 from ..cluster.cluster import members_of
 from ..commands import OWN, command
-from ..version import LEVEL_OF_VERSION_1_1
 from .explain_consumers import holder_lines, reader_lines
 
 SECTION = "Monitoring, observability and health checks"
@@ -84,7 +83,7 @@ def explain_queue(call):
     lines = [f"Queue '{queue['name']}' in vhost '{call.vhost}' was declared as {queue.get('type', 'classic')}"
              f"{', durable' if queue.get('durable') else ', transient'}"
              f"{', exclusive' if queue.get('exclusive') else ''}.", *where_it_is(call, queue), *what_waits(queue),
-             *holder_lines(queue), *reader_lines(call, queue), *limits_of(queue), *jms_lines(call, queue), *bound_to(call, queue)]
+             *holder_lines(queue), *reader_lines(call, queue), *limits_of(queue), *jms_lines(queue), *bound_to(call, queue)]
     return lines, queue
 
 
@@ -177,16 +176,13 @@ def limits_of(queue):
             yield f"Set by the policy {' and '.join(map(format, names))}: {describe(sentence, key, policy[key])}."
 
 
-def jms_lines(call, queue: dict[str, Any]) -> list[str]:
+def jms_lines(queue: dict[str, Any]) -> list[str]:
     if not (name := queue_names.dead_letter_queue_of(queue)):
         return []
     arguments, policy = queue.get("arguments") or {}, queue.get("effective_policy_definition") or {}
     given = [str(limit) for limit in (arguments.get("x-delivery-limit"), policy.get("delivery-limit")) if limit is not None]
     failing = "" if given and all(limit.startswith("-") for limit in given) else " or keeps failing"
-    when = "" if visible_cluster(call).get("level", 0) >= LEVEL_OF_VERSION_1_1 else ", once all nodes run version 1.1 or later"
-    if not when and "jms-dead-letters" not in policy and call.api.get("/api/overview").get("compatibility_version") == "1.0":
-        when = ", once the compatibility version is 1.1"
-    return [f"Set by the default for JMS queues{when}: a message that is rejected{failing} moves to queue '{name}'."]
+    return [f"Set by the default for JMS queues: a message that is rejected{failing} moves to queue '{name}'."]
 
 
 def bound_to(call, queue):

@@ -1,21 +1,16 @@
 """A search whose results are the lines of an export. The node writes them, with the code that exports a backup."""
 
 import base64
-import json
 import typing
 
-from ..backup import backup_verify
 from ..cli.call import Call
-from ..cli.outcome import CONFIGURATION, Failure
-from . import message_import
-from .message_import import Destination, Line
+from .message_import import Line
 from .message_search import PAYLOAD_MAX, Gone, Json, Search
 
 
 class ExportSearch(Search):
     def __init__(self, call: Call, queue: str | None) -> None:
         super().__init__(call, queue)
-        self._is_node_old = False
         self._first_reply: Json = {}
         self._queues: dict[str, Line] = {}      # by name
 
@@ -35,27 +30,10 @@ class ExportSearch(Search):
         yield {**self._first_reply["end"], "messages": count, "skipped": self.skipped()}
 
     def post(self, request: Json) -> Json:
-        try:
-            reply = self._post_to_old_node(request) if self._is_node_old else super().post({**request, "export": True})
-        except Failure as failure:
-            if self._is_node_old or "unknown key 'export'" not in failure.text:
-                raise
-            self._is_node_old = True
-            return self.post(request)
+        reply = super().post({**request, "export": True})
         self._first_reply = self._first_reply or {key: reply[key] for key in ("begin", "end")}
         self._queues.update((line["queue"], line) for line in reply["queues"])
         return reply
-
-    def _post_to_old_node(self, request: Json) -> Json:
-        """A node of version 1.0 only finds the messages, and this machine's warrend writes their lines."""
-        reply = super().post({**request, "exact": True, "encoding": "base64"})
-        names = {message["queue"] for message in reply["messages"] if "queue" in message}.difference(self._queues)
-        queues = [message_import.find_queue(self.call.api, Destination(self.call.vhost, name)) for name in names]
-        given = {"vhost": self.call.vhost, "reply": reply, "queues": list(filter(None, queues))}
-        try:
-            return dict(json.loads(backup_verify.run_warrend(["--export-found"], given=json.dumps(given).encode())))
-        except Failure as failure:
-            raise Failure(f"an export from a node with version 1.0 needs warrend on this machine: {failure.text}", CONFIGURATION) from None
 
     def _complete(self, message: Json) -> Line | None:
         """Returns the message's line with its whole body, or notes why it is left out."""

@@ -12,7 +12,7 @@ NOT_FOUND, NOT_EXECUTABLE = 127, 126    # a shell's exit codes
 PROGRAM = "/usr/libexec/warren/warrend"     # /usr/bin/warrend is a script, which comes here if root runs it.
 # With these options, warrend reads no configuration and starts no node. Root stays root, because the input may be root's.
 TOOL_OPTIONS = {"--version", "--help", "-h", "--print-keys", "--verify-backup", "--export-backup", "--export-replica", "--object-store",
-                "--work-cipher", "--list-manifest", "--export-found", "--repair-backup"}
+                "--work-cipher", "--list-manifest", "--repair-backup"}
 SETTINGS = ("listeners.tcp.default=5672", "management.tcp=15672", f"management.socket={layout.IMAGE_SOCKET}")
 
 

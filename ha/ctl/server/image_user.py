@@ -12,7 +12,7 @@ import pwd
 import stat
 
 from ..cli.outcome import CONFIGURATION, Failure
-from . import image_defaults, image_root, image_volume, users
+from . import image_defaults, image_volume, users
 from .image_owner import Owner
 from .image_volume import HOME, OWN
 
@@ -22,7 +22,7 @@ STDOUT, STDERR = 1, 2
 
 
 def leave_root(named: pathlib.Path | None = None) -> None:
-    """Becomes the node's user, if this process is root and that user can run the node. `named` is the data directory on the command line.
+    """Becomes the node's user, if this process is root. `named` is the data directory on the command line.
 
     Call it before any configuration is read. Raises Failure.
     """
@@ -38,9 +38,6 @@ def leave_root(named: pathlib.Path | None = None) -> None:
     if not owner:
         raise Failure(f"the node does not run as root, and there is no other user named {USER}; create that user, or start the "
                       "container as another one", CONFIGURATION)
-    if not owner_of_data(folder) and (reason := image_root.reason_to_stay(owner, folder)):
-        image_volume.warn(f"the node runs as root, because {reason}")
-        return
     # Anybody can create what looks like data, and must not get root's files for it.
     if user and owner.uid == user.uid and not volume_has_data_of_another(user):
         take_data(owner, folder, image_volume.base_of(variables).absolute())

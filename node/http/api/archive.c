@@ -279,7 +279,6 @@ static void configure(struct request *r, struct proposal p, struct answer *a)
 void api_archive_put(struct request *r, struct answer *a)
 {
     struct proposal p = {.destination = json_object()};
-    json_put(p.destination, OBJECTS_KNOWS_PROXIES, json_true());
     if (read_destination(r, p.destination, a) &&
         (!json_object_get(r->body, "retention_ms") ||
          body_number(r, "retention_ms", RETENTION_MIN_MS, RETENTION_MAX_MS, &p.retention_ms, a)))

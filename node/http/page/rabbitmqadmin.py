@@ -160,10 +160,6 @@ def global_options(with_help: bool = True) -> argparse.ArgumentParser:
                         ("--table-style", {"choices": sorted(STYLES)}),
                         ("--idempotently", {**flag, "help": "let delete succeed if the object does not exist"})):
         parser.add_argument(*names.split(), **more)
-    # Warren 1.0 had fewer options, so these abbreviations were unique.
-    parser.add_argument("--u", "--us", "--use", dest="username", help=argparse.SUPPRESS)
-    parser.add_argument("--v", dest="vhost", help=argparse.SUPPRESS)
-    parser.add_argument("--i", dest="idempotently", help=argparse.SUPPRESS, **flag)
     return parser
 
 
@@ -311,22 +307,6 @@ def ask(options, method, path, body=None):
     if reply.status >= 400:
         raise Problem(f"{reply.status} {reply.reason}: {answer}", EXIT_UNAVAILABLE if reply.status >= 500 else EXIT_DATA, reply.status)
     return json.loads(answer) if answer else None
-
-
-def follows_1_0(options: Options) -> bool:
-    """Asks whether the cluster's compatibility_version is 1.0. If it cannot be asked, the command itself reports why."""
-    probe = argparse.Namespace(**vars(options))
-    try:
-        complete_options(probe, strict=False)
-        overview = ask(probe, "GET", "/overview")
-    except (Problem, OSError, ValueError, http.client.HTTPException):
-        return False
-    version = overview.get("compatibility_version") or overview.get("warren_version", "") if isinstance(overview, dict) else ""
-    return version.split(".")[:2] == ["1", "0"]
-
-
-def warn(text: str) -> None:
-    print(f"warning: {text}, because the cluster's compatibility_version is 1.0", file=sys.stderr)
 
 
 def pairs(words):
@@ -580,7 +560,7 @@ class Command:
             self.spellings.update({"--" + option: option, **({"-" + short: option} if short else {})})
             self.required += [option] if required else []
             self.defaults.update({} if default is None else {option: default})
-        # Warren 1.0 ran these with the options of version 2, but with the messages and exit codes of version 1.
+        # These have the messages and exit codes of version 1, also with the options of version 2.
         self.keeps_v1_results = name in SHARED and self.group in ("declare", "delete", "purge")
 
     def usage(self) -> str:
@@ -655,14 +635,10 @@ def is_v2(command: Command, options: Options, values: Values, rest: list[str]) -
     if rest:
         return "configure" in values and not any(word.startswith("configure=") for word in rest)
     wants_table = options.non_interactive or options.table_style or variable("TABLE_STYLE") or variable("NON_INTERACTIVE_MODE") == "true"
-    if values or not (wants_table and command.group in ("list", "show") and options.format == "table" and not options.sort):
-        return bool(values)
-    return bool(options.table_style) or not follows_1_0(options)   # Warren 1.0 ignored --non-interactive and the variables.
+    return bool(values or (wants_table and command.group in ("list", "show") and options.format == "table" and not options.sort))
 
 
 def run_v2(command: Command, options: Options, texts: Values, rest: list[str]) -> int:
-    if command.keeps_v1_results and command.group != "declare":
-        rest = without_ignored(command, options, rest)
     values = checked_values(command, texts, rest)
     options.command = command
     if command.group == "config_file":
@@ -680,15 +656,6 @@ def option_of_pair(command: Command, word: str) -> str:
     name, equals, _ = word.partition("=")
     name = {"user": "username"}.get(name, name.replace("_", "-"))
     return name if command.keeps_v1_results and equals and (name == "vhost" or "--" + name in command.spellings) else ""
-
-
-def without_ignored(command: Command, options: Options, rest: list[str]) -> list[str]:
-    """Warren 1.0 ignored unknown options of delete and purge. A misspelt one can delete the wrong object, so the cluster decides."""
-    unknown = [word for word in rest if not option_of_pair(command, word)]
-    if not unknown or not follows_1_0(options):
-        return rest
-    warn("ignoring " + ", ".join(repr(word.partition("=")[0]) for word in unknown))
-    return [word for word in rest if word not in unknown]
 
 
 def checked_values(command: Command, texts: Values, rest: list[str]) -> Values:
@@ -897,10 +864,6 @@ def unbind(options: Options, values: Values) -> None:
                 raise
             bindings = []
         keys = [one["properties_key"] for one in bindings if (one["routing_key"], one["arguments"] or {}) == wanted]
-        has_plain = any(not one["routing_key"] and not one["arguments"] for one in bindings)
-        if not keys and has_plain and options.command.keeps_v1_results and follows_1_0(options):
-            warn("no binding has this routing key and these arguments; deleting the one that has neither")
-            keys = ["~"]
         if not keys and options.idempotently:
             return
         if not keys:

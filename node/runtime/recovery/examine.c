@@ -108,7 +108,7 @@ static void note_marker(struct examination *x, const char *field, const char *fi
 static int read_identity(struct node_settings *s, struct err *err)
 {
     char path[LAYOUT_PATH_MAX];
-    s->stomp_awaits_consent = s->mqtt_awaits_consent = s->ldap_awaits_consent = s->oauth2_awaits_consent = true;
+    s->skips_markers = true;
     snprintf(path, sizeof path, "%s/agent", s->data_dir);
     if (fs_exists(fs_posix(), path)) return identity_check(s, err);
     return (int)err_set(err, ERR_VERSION, "%s is missing, as in data of the first release; a start creates it", path);

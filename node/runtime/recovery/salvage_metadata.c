@@ -50,8 +50,7 @@ int salvage_read_identity(struct salvage *s)
     if (code) return code;
     if (!counts[LAYOUT_A] && !counts[LAYOUT_B])
         return (int)err_set(s->err, ERR_NOT_FOUND, "%s has no data of a node", n->data_dir);
-    /* Otherwise identity_check() would record the operator's consent to these protocols. */
-    n->stomp_awaits_consent = n->mqtt_awaits_consent = n->ldap_awaits_consent = n->oauth2_awaits_consent = true;
+    n->skips_markers = true;
     code = check_file(s, "identity", is_whole_identity, path) ? ERR_CORRUPT : identity_check(n, s->err);
     if (code == ERR_REFUSED || (!code && n->shard_count >= counts[n->side] && counts[n->side])) return code;
     if (counts[LAYOUT_A] && counts[LAYOUT_B])

@@ -111,29 +111,22 @@ static int create(struct node_settings *s, struct err *err)
 
 static int look_for_agent(struct node_settings *s, bool is_new, struct err *err);
 
-/* See config/protocols.c and oauth2_consent.c. If this fails, the next start tries again or asks for `enabled`. */
-static void record_consent(const struct node_settings *s)
+/* See config/data_markers.c. If this fails, the next start tries again or asks for `enabled`. */
+static void write_markers(const struct node_settings *s)
 {
+    static const char *const files[] = {CONFIG_STOMP_FILE, CONFIG_MQTT_FILE, CONFIG_LDAP_FILE, CONFIG_OAUTH2_FILE};
     char path[512];
-    path_of(s, CONFIG_STOMP_FILE, path, sizeof path);
-    if (!s->stomp_awaits_consent && !fs_exists(fs_posix(), path))
-        fs_write_file(fs_posix(), path, slice_str("the STOMP settings take effect\n"), NULL);
-    path_of(s, CONFIG_MQTT_FILE, path, sizeof path);
-    if (!s->mqtt_awaits_consent && !fs_exists(fs_posix(), path))
-        fs_write_file(fs_posix(), path, slice_str("the MQTT settings take effect\n"), NULL);
-    path_of(s, CONFIG_LDAP_FILE, path, sizeof path);
-    if (!s->ldap_awaits_consent && !fs_exists(fs_posix(), path))
-        fs_write_file(fs_posix(), path, slice_str("the LDAP settings take effect\n"), NULL);
-    path_of(s, CONFIG_OAUTH2_FILE, path, sizeof path);
-    if (!s->oauth2_awaits_consent && !fs_exists(fs_posix(), path))
-        fs_write_file(fs_posix(), path, slice_str("the OAuth 2 settings take effect\n"), NULL);
+    for (size_t i = 0; i < sizeof files / sizeof *files && !s->skips_markers; i++) {
+        path_of(s, files[i], path, sizeof path);
+        if (!fs_exists(fs_posix(), path)) fs_write_file(fs_posix(), path, slice_str("these settings take effect\n"), NULL);
+    }
 }
 
 int identity_create(struct node_settings *s, uint32_t first_epoch, struct err *err)
 {
     int code = first_epoch ? identity_write_epoch(s, first_epoch, err) : begin_epochs(s, err);
     if (!code) code = look_for_agent(s, true, err);
-    if (!code) record_consent(s);
+    if (!code) write_markers(s);
     return code ? code : write_with_checksums(s, err);
 }
 
@@ -248,7 +241,7 @@ int identity_check(struct node_settings *s, struct err *err)
     code = checked_file_read(fs_posix(), path, &found, err);
     if (code == ERR_NOT_FOUND) {
         code = create(s, err);
-        if (!code) record_consent(s);
+        if (!code) write_markers(s);
         return code ? code : look_for_agent(s, true, err);
     }
     if (code) return code;
@@ -271,7 +264,7 @@ int identity_check(struct node_settings *s, struct err *err)
         return (int)err_set(err, ERR_CORRUPT,
                             "%s: the 'data.id' line is missing or damaged; see docs/operate/recovery.md", path);
     code = take_shards(s, text, err);
-    if (!code) record_consent(s);
+    if (!code) write_markers(s);
     return code ? code : look_for_agent(s, false, err);
 }
 

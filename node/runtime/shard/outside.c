@@ -48,7 +48,6 @@ int outside_open(struct outside **out, const struct config *c, struct node_setti
         return code;
     }
     settings->outside = o;
-    settings->ldap_awaits_consent = c->ldap.awaits_consent;
     settings->session.auth_cache_ms = (uint64_t)c->auth_cache_ttl_ms;
     settings->session.auth_chain = o->chain;
     settings->session.auth_chain_count = config_auth_chain(c, o->chain);

@@ -114,8 +114,7 @@ struct node_settings {
     struct mqtt_settings mqtt, web_mqtt;
     struct kafka_settings kafka;
     const struct certificate_login *mqtt_client_id; /* The name that a client ID has to equal; NULL: none. */
-    bool stomp_awaits_consent, mqtt_awaits_consent; /* See config/protocols.c. */
-    bool ldap_awaits_consent;                       /* See config/ldap.c. */
+    bool skips_markers; /* identity_check() adds no marker files, because the node is not being started. */
     bool witness, forbids_degraded;                 /* as in engine_params */
     uint8_t target_cluster_size;                    /* cluster_formation.target_cluster_size_hint, or 0 */
     const char *zone;                               /* machines that share a fate; empty: unknown */
@@ -155,7 +154,6 @@ struct node_settings {
     const char *default_vhost, *user, *password, *default_tags;
     const char *default_permissions[AUTH_PERMISSION_COUNT];
     struct identity_provider *identity_provider; /* of OAuth 2 tokens, owned by `outside`; NULL: none */
-    bool oauth2_awaits_consent;                  /* See config/oauth2_consent.c. */
     struct outside *outside;                     /* users that an HTTP server knows; NULL: none */
     const struct auth_defaults *vhost_defaults;  /* what each new vhost begins with */
     struct auth_password_rules password_rules;

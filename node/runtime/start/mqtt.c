@@ -45,7 +45,6 @@ int mqtt_setup_init(struct mqtt_setup *setup, const struct config *c, struct nod
 {
     const struct config_listeners *listeners = &c->protocols[CONFIG_PROTOCOL_MQTT];
     fill_websocket(setup, &listeners->web);
-    settings->mqtt_awaits_consent = listeners->awaits_consent;
     settings->mqtt = shared_settings(&c->mqtt);
     fill_anonymous_login(&settings->mqtt, c);
     settings->web_mqtt = settings->mqtt;

@@ -113,7 +113,6 @@ static int replay(struct archive_store *store, struct tool_call *c, const char *
 static int open_store(struct archive_store **opened, struct tool_call *c)
 {
     struct objects_options options = {.retry_s = RETRY_S, .reads_ahead = true};
-    options.predates_proxies = json_is_true(json_object_get(c->request, "predates_proxies"));
     options.cache_folder = text_of(c, "cache_folder", NULL);
     options.cache_bytes = (uint64_t)json_integer_value(json_object_get(c->request, "cache_bytes"));
     return objects_open(c->request, options, opened, &c->err);

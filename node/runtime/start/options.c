@@ -71,7 +71,6 @@ static const char help[] =
     "  --object-store      read and write backups and archives on behalf of warrenctl\n"
     "  --list-manifest FILE\n"
     "                      print the segments that a manifest names, on behalf of warrenctl\n"
-    "  --export-found      write the lines of an export from a node of version 1.0, on behalf of warrenctl\n"
     "  --examine-set-aside FOLDER\n"
     "                      print the replicas in data that was set aside, on behalf of warrenctl\n"
     "  --work-cipher       encrypt temporary files on behalf of warrenctl\n"
@@ -194,7 +193,6 @@ int options_read(int argc, char **argv, struct options *o)
                                           {"work-cipher", no_argument, NULL, 'W'},
                                           {"list-manifest", required_argument, NULL, 'L'},
                                           {"examine-set-aside", required_argument, NULL, 'X'},
-                                          {"export-found", no_argument, NULL, 'F'},
                                           {"help", no_argument, NULL, 'h'},
                                           {0}};
     struct backup_options backup = {0};
@@ -285,8 +283,6 @@ int options_read(int argc, char **argv, struct options *o)
             return object_tool_run();
         case 'L':
             return backup_tool_list_manifest(optarg);
-        case 'F':
-            return backup_tool_export_found();
         case 'X':
             return examine_set_aside(optarg);
         case 'W':

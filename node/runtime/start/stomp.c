@@ -16,7 +16,6 @@ void stomp_setup_init(struct stomp_setup *setup, const struct config *c, struct 
     const struct config_stomp *stomp = &c->stomp;
     const struct config_listeners *listeners = &c->protocols[CONFIG_PROTOCOL_STOMP];
     fill_websocket(setup, &listeners->web);
-    settings->stomp_awaits_consent = listeners->awaits_consent;
     settings->stomp = (struct stomp_settings){.default_user = stomp->default_user,
                                               .default_pass = stomp->default_pass,
                                               .default_vhost = stomp->default_vhost,

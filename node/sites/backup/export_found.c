@@ -2,7 +2,6 @@
 
 #include "node/formats/json/json_amqp.h"
 #include "router/json.h"
-#include "router/queue_defaults.h"
 
 /* The other states are kinds too. */
 static struct slice kind_of(struct slice state)
@@ -50,20 +49,4 @@ void export_found_convert(json_t *reply, struct slice vhost, uint64_t now_ms)
     json_put(reply, "begin", export_line_begin(json_pack("{s:o}", "taken_at_ms", json_number(now_ms))));
     json_put(reply, "end", export_line_end(json_array_size(messages)));
     json_put(reply, "queues", json_array());
-}
-
-json_t *export_found_queue(const json_t *queue, struct slice vhost)
-{
-    struct queue_record record = {.vhost = vhost,
-                                  .name = slice_json(json_object_get(queue, "name")),
-                                  .durable = json_is_true(json_object_get(queue, "durable")),
-                                  .auto_delete = json_is_true(json_object_get(queue, "auto_delete")),
-                                  .is_log = slice_is(slice_json(json_object_get(queue, "type")), "stream")};
-    json_t *line = export_line_queue(NULL, &record);
-    json_t *arguments = json_object();
-    json_object_update(arguments, json_object_get(queue, "arguments"));
-    json_t *defaults = json_object_get(queue, QUEUE_DEFAULTS_MEMBER); /* The API shows this argument separately. */
-    if (defaults) json_object_set(arguments, QUEUE_DEFAULTS_ARGUMENT, defaults);
-    json_put(line, "arguments", arguments);
-    return line;
 }

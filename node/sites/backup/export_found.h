@@ -11,7 +11,4 @@
  * `queues` is empty, and the caller adds the lines of the messages' queues to it. */
 void export_found_convert(json_t *reply, struct slice vhost, uint64_t now_ms);
 
-/* Returns the new line of a queue in the form of GET /api/queues/VHOST/NAME. */
-json_t *export_found_queue(const json_t *queue, struct slice vhost);
-
 #endif

@@ -8,7 +8,6 @@
 
 #include "base/mem.h"
 #include "node/sites/backup/export.h"
-#include "node/sites/backup/export_found.h"
 #include "node/sites/backup/repair.h"
 #include "node/sites/backup/verify.h"
 #include "node/sites/backup/work_fs.h"
@@ -106,26 +105,6 @@ int backup_tool_list_manifest(const char *path)
     else print_json(segments);
     json_decref(segments);
     return finish_output(code == ERR_CORRUPT ? EX_DATAERR : code ? EX_UNAVAILABLE : EX_OK);
-}
-
-int backup_tool_export_found(void)
-{
-    json_t *given = json_loadf(stdin, JSON_ALLOW_NUL, NULL);
-    json_t *reply = json_object_get(given, "reply");
-    const json_t *queues = json_object_get(given, "queues");
-    struct slice vhost = slice_json(json_object_get(given, "vhost"));
-    bool is_valid = json_is_object(reply);
-    if (is_valid) {
-        export_found_convert(reply, vhost, (uint64_t)time(NULL) * 1000);
-        for (size_t i = 0; i < json_array_size(queues); i++)
-            json_array_append_new(json_object_get(reply, "queues"),
-                                  export_found_queue(json_array_get(queues, i), vhost));
-        print_json(reply);
-    } else {
-        fputs("warrend: --export-found: the input is malformed; only warrenctl uses this option\n", stderr);
-    }
-    json_decref(given);
-    return finish_output(is_valid ? EX_OK : EX_PROTOCOL);
 }
 
 const char *backup_options_check(const struct backup_options *o)

@@ -19,10 +19,6 @@ const char *backup_options_check(const struct backup_options *options);
 /* `warrend --list-manifest`: prints the list of backup_list_segments(), and returns the exit code. */
 int backup_tool_list_manifest(const char *path);
 
-/* `warrend --export-found`: converts the `reply` to a search of a `vhost`, and the `queues` from the API, on behalf of a
- * node of version 1.0 (export_found.h). They are one object on standard input. Returns the exit code. */
-int backup_tool_export_found(void);
-
 /* Does what the options say, writes the result to standard output, and returns the exit code. */
 int backup_tool_run(const struct backup_options *options);
 

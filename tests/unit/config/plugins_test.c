@@ -175,27 +175,22 @@ static void mqtt_keys_without_effect_say_why(void **state)
     assert_int_equal(c->mqtt.session_expiry_max_s, 0);
 }
 
-static void an_upgrade_neither_opens_mqtt_ports_nor_fails(void **state)
+static void an_upgrade_opens_no_port_unasked(void **state)
 {
-    static const char *const mistakes[] = {"mqtt.subscription_ttl=1000", "mqtt.prefetch=many",
-                                           "mqtt.listeners.ssl.1=8883", "web_mqtt.ws_path=ws",
-                                           "mqtt.alow_anonymous_users=false"};
     struct config *c = &((struct fixture *)*state)->config;
+    struct err err;
     put("enabled_plugins", "[rabbitmq_mqtt, rabbitmq_stomp].\n");
     put("identity", "");
     put(CONFIG_STOMP_FILE, "");
-    for (size_t i = 0; i < sizeof mistakes / sizeof mistakes[0]; i++) {
-        for (int consents = 0; consents < 2; consents++) {
-            config_init(c);
-            assert_int_equal(config_set(c, "data_dir=.", NULL), 0);
-            assert_int_equal(config_set(c, mistakes[i], NULL), 0);
-            if (consents) assert_int_equal(config_set(c, "mqtt.enabled=true", NULL), 0);
-            assert_int_equal(config_check(c, NULL), consents ? ERR_INVALID : 0);
-            assert_int_equal(c->MQTT.awaits_consent, !consents);
-            assert_string_equal(c->STOMP.tcp[0], "61613");
-            if (!consents) assert_string_equal(c->MQTT.tcp[0], "");
-        }
-    }
+    config_init(c);
+    assert_int_equal(config_set(c, "data_dir=.", NULL), 0);
+    assert_int_equal(config_check(c, &err), ERR_INVALID);
+    assert_non_null(strstr(err.text, "mqtt.enabled = true"));
+    put("rabbitmq.conf", "data_dir = .\nmqtt.enabled = false\nmqtt.prefetch = many\n");
+    assert_string_equal(load(state, "rabbitmq.conf")->MQTT.tcp[0], "");
+    assert_string_equal(c->STOMP.tcp[0], "61613");
+    put("rabbitmq.conf", "data_dir = .\nmqtt.enabled = true\n");
+    assert_string_equal(load(state, "rabbitmq.conf")->MQTT.tcp[0], "1883");
     put(CONFIG_MQTT_FILE, "");
     put("rabbitmq.conf", "data_dir = .\n");
     assert_string_equal(load(state, "rabbitmq.conf")->MQTT.tcp[0], "1883");
@@ -214,7 +209,7 @@ int main(void)
         TEST(stomp_listeners_follow_plugins_and_both_forms_of_keys),
         TEST(mqtt_listeners_follow_plugins_and_both_forms_of_keys),
         TEST(mqtt_keys_without_effect_say_why),
-        TEST(an_upgrade_neither_opens_mqtt_ports_nor_fails),
+        TEST(an_upgrade_opens_no_port_unasked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

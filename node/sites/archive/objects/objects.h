@@ -15,15 +15,11 @@
 
 #include "node/sites/archive/store.h"
 
-/* This member is true in the stored destination of an archive, unless it was started with the behaviour of version 1.0. */
-#define OBJECTS_KNOWS_PROXIES "knows_proxies"
-
 struct objects_options {
     const atomic_bool *is_cancelled; /* Optional. Ends requests within about a second, and must outlive them. */
     unsigned retry_s;                /* for which an S3 request is repeated if its failure may pass */
     unsigned timeout_s;              /* of an S3 request; 0: none, as long as bytes move */
     bool reads_ahead;                /* An S3 store downloads announced objects in parallel (read_ahead.h). */
-    bool predates_proxies;           /* See web_client.h. */
     const char *cache_folder;        /* Optional. See download_cache.h. It is used only with a key file. */
     uint64_t cache_bytes;            /* to which the cache may grow */
 };

@@ -255,8 +255,7 @@ int objects_open_s3(const json_t *destination, struct objects_options options, s
                                     .ca_file = ca_file,
                                     .connect_timeout_s = CONNECT_TIMEOUT_S,
                                     .timeout_s = options.timeout_s,
-                                    .reply_max = SEAL_OBJECT_MAX,
-                                    .predates_proxies = options.predates_proxies};
+                                    .reply_max = SEAL_OBJECT_MAX};
     int code = s3_settings_read(s->destination, &s->settings, err);
     if (!code)
         code = s->uses_role ? role_open(&s->role, &s->client, s->settings.region, err) : load_credentials(s, err);

@@ -92,7 +92,7 @@ struct web_reply web_client_send(struct web_client *client, struct web_request r
     if (proxy && !client->has_answered && !is_from_server(request.url, reply)) {
         out->size = start;
         struct http_transfer_options options = options_of(client, request, NULL, out);
-        options.uses_only_private_addresses = reply.is_forbidden && !client->predates_proxies;
+        options.uses_only_private_addresses = reply.is_forbidden;
         struct web_reply direct = send_once(client, options);
         if (reply.status) reply.failure = "the proxy has not passed the request on";
         reply.status = 0;

@@ -14,7 +14,6 @@ struct web_client {
     unsigned timeout_s; /* 0: none, as long as bytes move */
     size_t reply_max;
     bool is_direct;        /* It ignores HTTPS_PROXY and HTTP_PROXY. */
-    bool predates_proxies; /* Its server was reached directly before, so a proxy's refusal does not count. */
 
     bool has_answered; /* The server has replied at least once. */
     struct http_pool *pool, *parallel; /* for web_client_send(), and for the transfers */

@@ -12,8 +12,7 @@ static void submit(void *self, enum archive_lane lane, struct job *job)
 static int open_store(void *self, const json_t *destination, struct archive_store **store, struct err *err)
 {
     struct archive_lanes *lanes = self;
-    struct objects_options options = {.is_cancelled = &lanes->is_closing,
-                                      .predates_proxies = !json_object_get(destination, OBJECTS_KNOWS_PROXIES)};
+    struct objects_options options = {.is_cancelled = &lanes->is_closing};
     return objects_open(destination, options, store, err);
 }
 

@@ -1,8 +1,4 @@
-/* Whether the OAuth 2 backend takes effect.
- *
- * Versions without it ignored its keys, and an entry of auth_backends beside one that they supported. An upgrade must
- * neither begin to accept tokens nor fail because of these keys, so they take effect on the data of such a version only
- * after the operator has set auth_oauth2.enabled. */
+/* Decides whether the OAuth 2 backend takes effect, and checks its keys if it does. */
 
 #include "base/split.h"
 #include "config/backends.h"
@@ -25,23 +21,9 @@ static bool wants_single_sign_on(const struct config *c)
     return false;
 }
 
-/* Earlier versions refused to start with single sign-on, or without an entry that they supported. */
-static bool was_ignored(const struct config *c)
-{
-    struct auth_chain_entry chain[CONFIG_LIST_MAX];
-    size_t count = config_auth_chain(c, chain);
-    for (size_t i = 0; i < count && !wants_single_sign_on(c); i++)
-        if (chain[i].authn <= AUTH_BACKEND_HTTP && chain[i].authz <= AUTH_BACKEND_HTTP) return true;
-    return false;
-}
-
 void config_oauth2_decide(struct config *c)
 {
-    struct config_oauth2 *o = &c->oauth2;
-    o->off = false;
-    o->awaits_consent = !strcmp(o->enabled, "auto") && config_uses_backend(c, AUTH_BACKEND_OAUTH2) && was_ignored(c) &&
-                        config_has_data_file(c, "identity") && !config_has_data_file(c, CONFIG_OAUTH2_FILE);
-    o->off = o->awaits_consent || !strcmp(o->enabled, "false");
+    c->oauth2.off = !strcmp(c->oauth2.enabled, "false");
     if (config_uses_backend(c, AUTH_BACKEND_OAUTH2)) return;
     for (size_t i = c->secret_count; i-- > 0;) {
         char name[CONFIG_TEXT_MAX];
@@ -63,9 +45,6 @@ static bool leaves_no_backend(struct config *c)
 
 static int check_unused(struct config *c, struct err *err)
 {
-    if (c->oauth2.awaits_consent)
-        config_warn(c, "OAuth 2 stays disabled because this node's previous version ignored its keys; "
-                       "set auth_oauth2.enabled = true to accept tokens");
     if (leaves_no_backend(c))
         return (int)err_set(err, ERR_INVALID, "auth_oauth2.enabled = false leaves no backend in auth_backends");
     if (c->management.disable_basic_auth)
