@@ -13,15 +13,12 @@ import pytest
 
 import kit
 import amqp
-import places
 from auth_kit import PERMISSIONS, add_user
 from backup_kit import ctl
-from cluster_kit import level_of
 from http_api import Api
 from ports import free_base_port
-from program_kit import SCRIPTS, require_proton, run_proton_activemq as run_proton
+from program_kit import SCRIPTS, run_proton_activemq as run_proton
 from queue_kit import set_policy
-from release_kit import binary_of
 from stomp_client import Connection
 from stomp_kit import logged_in, stomp_cluster
 
@@ -53,10 +50,11 @@ def test_failing_messages() -> None:
         run_proton(node, "failing_messages", "policies", "missing_dead_letter_queue")
         kit.wait_for("the length limit discards", lambda: Api(node).get("/queues/%2F/short").get("messages_dlx") == 0 and
                      Api(node).get("/queues/%2F/short").get("messages") == 1)
-        wait_for_dead_letters(node, dict.fromkeys(["orders", "durable-subscription:ann:all", "given-up", "adopted", "twice"], 1))
+        wait_for_dead_letters(node, dict.fromkeys(["orders", "durable-subscription:ann:all", "given-up", "older", "adopted", "twice"], 1))
         assert len(kit.consume(connection, "dead", 1)) == 1
         for name in "orders", "adopted", "older", "off", "unrouted", "amq.dlq.orders":
-            assert (f"moves to queue 'amq.dlq.{name}'" in ctl(node, "explain", "queue", name)) == (name in ("orders", "adopted")), name
+            moves = f"moves to queue 'amq.dlq.{name}'" in ctl(node, "explain", "queue", name)
+            assert moves == (name in ("orders", "adopted", "older")), name
         assert "JMS queues: a message that is rejected or keeps failing moves" in ctl(node, "explain", "queue", "twice")
         endless = ctl(node, "explain", "queue", "endless")
         assert "there is no limit on redeliveries" in endless and "JMS queues: a message that is rejected moves" in endless
@@ -170,43 +168,6 @@ def test_scheduled_for_nobody() -> None:
         run_proton(node, "later_subscriber", "schedule_for_nobody")
         logged_in(node).call("SEND", {"destination": "/topic/nobody-yet", "AMQ_SCHEDULED_DELAY": 3600000})
         kit.wait_for("the messages wait", lambda: Api(node).get("/exchanges/%2F/amq.topic").get("messages_delayed") == 3)
-
-
-@pytest.mark.extended
-@pytest.mark.limit(600)
-def test_topics_during_upgrade() -> None:
-    """Topics with a comma or a prefix stay literal beside version 1.0, and afterwards as long as their subscribers stay"""
-    require_proton()
-    settings = {"cluster.groups": 1, "compatibility_version": "1.1"}
-    with places.prepared_cluster(binary=binary_of("d3352f2d"), settings=settings) as cluster, kit.explained(cluster):
-        def upgrade(*nodes: Any) -> None:
-            cluster.binary = str(kit.binary())
-            for node in nodes:
-                kit.wait_for(f"{node.name} can be spared",
-                             lambda node=node: node.get("/api/health/checks/node-is-quorum-critical", kit.PATIENCE)[0] == 200)
-                kit.terminate(node)
-                kit.start(cluster, node)
-
-        kit.start(cluster, *cluster.nodes)
-        new, *old = cluster.nodes
-        upgrade(new)
-        with kit.connected(new) as connection:
-            connection.call(1, "queue.declare", queue="early", durable=True, arguments={"x-jms-dead-letters": True})
-        assert "JMS queues, once all nodes run version 1.1" in ctl(new, "explain", "queue", "early")
-        command = ["/usr/bin/python3", SCRIPTS / "proton_activemq.py", str(new.amqp_port), "during_upgrade"]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
-            assert client.stdout.readline() == "subscribed\n"
-            run_proton(old[0], "publish_to_ambiguous_topics")
-            print(file=client.stdin, flush=True)
-            assert client.stdout.readline() == "received\n"
-            upgrade(*old)
-            kit.wait_for("the new feature level", lambda: level_of(cluster) > 13)
-            print(file=client.stdin, flush=True)
-            assert client.stdout.readline() == "unsubscribed\n"
-            kit.wait_for("only the new subscriptions exist", lambda: {
-                one["routing_key"] for one in Api(new).get("/exchanges/%2F/amq.topic/bindings/source")} == {"UK", "news"})
-            print(file=client.stdin, flush=True)
-        assert client.returncode == 0
 
 
 def collect(client: Any, count: int) -> dict[str, list[bytes]]:

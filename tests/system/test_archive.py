@@ -26,7 +26,7 @@ from load_kit import CHAIN, ChainLoad, drain_chain
 from object_stores import ACCESS_KEY, SECRET_KEY, URL, status, wait_archived
 from program_kit import require_browser
 from queue_kit import STREAM, check_queue, fill, messages
-from release_kit import RELEASES, check_transactions, kept_version
+from release_kit import RELEASES, check_transactions
 from standby_kit import pair, two_sites
 
 sys.path.insert(0, str(RELEASES))
@@ -122,7 +122,6 @@ def test_kept_archives() -> None:
             ctl(node, "archive", "verify", *source)
             ctl(node, "restore", *source, "--at", "latest")
             backup_kit.resume(node)
-            assert node.get_json("/api/overview")["compatibility_version"] == kept_version(path.name)
             assert status(node)["state"] == "inherited"
             assert kit.metric(node, "warren_archive_age_seconds") == float("inf")
             backup_contents.check(node)

@@ -20,7 +20,7 @@ from disk_kit import damage, flip_bit
 from http_api import Api
 from load_kit import CHAIN, ChainLoad, drain_chain
 from queue_kit import check_queue, fill, messages
-from release_kit import RELEASES, check_transactions, kept_version
+from release_kit import RELEASES, check_transactions
 
 sys.path.insert(0, str(RELEASES))
 import backup_contents  # noqa: E402
@@ -68,7 +68,6 @@ def test_kept_backups() -> None:
         with backup_kit.cluster(1, {**backup_contents.SETTINGS, **mqtt_kit.listeners()}) as target, tarfile.open(path) as archive:
             archive.extractall(target.dir)
             backup_kit.restore_and_resume(target.nodes[0], target.dir / "backup")
-            assert target.nodes[0].get_json("/api/overview")["compatibility_version"] == kept_version(path.name)
             backup_contents.check(target.nodes[0])
             mqtt_kit.add_addresses(target)
             mqtt_state.check_state(target.nodes[0], mqtt_state.FIRST_PACKET_ID, is_fork=True)

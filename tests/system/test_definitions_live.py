@@ -3,7 +3,6 @@
 import concurrent.futures
 import json
 
-import cluster_kit
 import kit
 import pytest
 from backup_kit import ctl
@@ -219,21 +218,6 @@ def test_a_step_that_is_too_large_is_refused_or_split(bindings, body_max):
         kit.wait_for("the dead letters", lambda: kit.queue_facts(node, "dead")["messages"] == MESSAGES)
         lifted["definition"]["max-length"] += 1     # Bindings that exist already do not count.
         Tools(cluster).ctl("import_definitions", text=json.dumps(document))
-
-
-def test_a_step_that_is_too_large_is_split_for_1_0():
-    """with compatibility_version 1.0, such an import succeeds at once, and the node warns"""
-    document = {"queues": [{"vhost": "/", "name": "dead"}],
-                "policies": [policy("work", "^work$", {"dead-letter-exchange": "amq.direct"}),
-                             policy("dead", "^dead$", {"max-length": 9}, 1)],
-                "bindings": [{**binding("amq.direct", "dead"), "routing_key": str(key)} for key in range(700)]}
-    with kit.cluster(nodes=1, settings={"management.http.max_body_size": 70_000, "compatibility_version": "1.0"}) as cluster:
-        api = Api(cluster.nodes[0])
-        api.post("/definitions", {"policies": [policy("small", "^dead", {"max-length": 1})],
-                                  "queues": [{"vhost": "/", "name": "work"}]}, 204)
-        Tools(cluster).ctl("import_definitions", text=json.dumps(document))
-        assert [len(api.get("/definitions")[kind]) for kind in document] == [2, 3, 700]
-        kit.wait_for("the warning", lambda: cluster_kit.log_count(cluster.nodes[0], "definitions unsafe_order"))
 
 
 @pytest.mark.parametrize("padding", (0, 600))

@@ -144,8 +144,8 @@ def test_start_scripts():
 
 @pytest.mark.long
 @pytest.mark.limit(900)
-def test_root_only_if_necessary():
-    """Whoever owns the data directory and however it is named, the node runs as another user than root, unless that user cannot run it"""
+def test_never_root():
+    """Whoever owns the data directory and however it is named, the node runs as another user than root, or not at all"""
     with root_image() as engine:
         for name, place, options, command in (
                 ("usual", "/var/lib/rabbitmq", (), ()), ("own", "/var/lib/warren", (), ("--set", "shards=1")),
@@ -161,11 +161,10 @@ def test_root_only_if_necessary():
                 assert {path.stat().st_uid for path in volume.rglob("identity")} == {expected}, (name, owner)
                 node.remove()
         (key := directory(engine, "keys") / "key.pem").touch(0o600)
-        for name, options in ("SETUID", HARDENED), ("CHOWN", ("--cap-drop=CHOWN",)), ("key.pem", (f"--volume={key}:/key.pem:ro",)):
-            volume = directory(engine, f"for-{name}")
-            node = engine.start(*options, f"--volume={volume}:/var/lib/warren").started()
-            assert re.search(f"runs as root, because .*{name}", node.log()) and (volume / "identity").stat().st_uid == 0, name
-            node.remove()
+        assert user_of_node(engine.start(f"--volume={key}:/key.pem:ro").started()) == 999
+        for name, options, remedy in ("SETUID", HARDENED, "SETUID"), ("CHOWN", ("--cap-drop=CHOWN",), "chown 999"):
+            node = engine.start(*options, f"--volume={directory(engine, f'for-{name}')}:/var/lib/warren")
+            assert node.exit_code() == CONFIGURATION and remedy in node.log(), name
         assert engine("run", "--rm", *HARDENED, IMAGE, "warrend", "--version").startswith("warrend")
         node = engine.start(f"--volume={directory(engine, 'file')}:/data", mount_file("/etc/rabbitmq/conf.d/my.conf", "data_dir = /data\n"))
         assert node.exit_code() == CONFIGURATION and "chown 999" in node.log()

@@ -22,6 +22,7 @@ from cluster_node import Node
 from large_client import LargeClient
 from namespaces import Namespaces, ip
 from ports import free_base_port
+from queue_kit import check_queue, fill
 from resource_kit import MIB, peak_memory
 
 SEVERAL_MIB_MAX = 1200  # of a node through which 400 MiB pass at once
@@ -307,3 +308,12 @@ def test_small_ones_pass_a_large_delivery() -> None:
         told = f"{len(moments) - 1} small ones went in and out in {whole:.1f} s, the slowest in {longest:.2f} s"
         print(told)
         assert longest < whole / 2, told
+
+
+def test_message_of_half_the_memory():
+    """A message that fits below the watermark is carried, and the node stays within its memory"""
+    body = bytes(120 * MIB)
+    with kit.cluster(nodes=1, settings={"total_memory_available_override_value": 256 * MIB}) as cluster:
+        fill(cluster.nodes[0], "files", [body])
+        check_queue(cluster.nodes[0], "files", [body])
+        assert peak_memory(cluster.nodes[0]) < kit.mebibytes(256)

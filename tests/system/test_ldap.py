@@ -225,9 +225,10 @@ def test_configuration():
         assert check_config(folder, line)[0] == 0, f"{line} without the backend"
     assert check_config(folder, used + "auth_ldap.queries.tags = '''\n[{a,\n{constant, true}}]\n'''\n")[0] == 0, "lines"
     (folder / "identity").touch()
-    code, output = check_config(folder, used + mistakes[0])
-    assert code == 0 and "auth_ldap.enabled = true" in output, output
-    assert check_config(folder, f"{used}auth_ldap.enabled = true\n{mistakes[0]}")[0], "the keys count once it is enabled"
+    code, output = check_config(folder, used)
+    assert code and "auth_ldap.enabled = true" in output, output
+    assert check_config(folder, f"{used}auth_ldap.enabled = true")[0] == 0
+    assert check_config(folder, f"{used}auth_ldap.enabled = false\n{mistakes[0]}")[0] == 0, "the keys count only if it is enabled"
 
 
 def test_advanced_config():

@@ -264,10 +264,9 @@ def test_rabbitmq(version):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("settings", [{}, {"cluster.compatibility_version": "1.1"}], ids=["upgraded", "pinned"])
-def test_backlog_from_version_1_1(node, settings):
+def test_backlog_from_version_1_1(node):
     """A backlog that waits for a link of version 1.1.0 arrives through an upgrade and a replacement of the upstream"""
-    with places.prepared_cluster(nodes=1, binary=binary_of("a0778a49f"), settings=settings) as made, kit.explained(made):
+    with places.prepared_cluster(nodes=1, binary=binary_of("a0778a49f")) as made, kit.explained(made):
         downstream = made.nodes[0]
         kit.start(made, downstream)
         api = Api(downstream)

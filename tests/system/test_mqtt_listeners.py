@@ -87,13 +87,15 @@ def test_limits_and_metrics():
 
 
 def test_upgrade_opens_no_port():
-    """Settings that an older version ignored stay without effect, even if they are invalid, until mqtt.enabled is set"""
+    """A node whose data predates MQTT does not start with its listeners until mqtt.enabled is set once"""
     with mqtt_cluster(settings={"mqtt.enabled": "auto"}) as cluster:
         node, usual = cluster.nodes[0], cluster.settings
+        kit.kill(node)
         (node.dir / "data" / "mqtt").unlink()      # Older versions do not write this file.
-        for settings, listens in ({"mqtt.subscription_ttl": 1}, False), ({"mqtt.enabled": "true"}, True), ({}, True):
-            kit.kill(node)
-            cluster.settings = {**usual, **settings}
+        node.start()
+        kit.wait_for("the refusal", lambda: "set mqtt.enabled = true" in kit.read_log(node) and node.process.pid() is None)
+        for value, listens in ("false", False), ("auto", True):
+            cluster.settings = {**usual, "mqtt.enabled": value}
             kit.start(cluster, node)
-            assert [not is_free(port) for _, port in (node.mqtt, node.web_mqtt)] == [listens] * 2, f"the listeners with {settings}"
-        assert "set mqtt.enabled = true" in kit.read_log(node), "the log does not say how to enable MQTT"
+            assert [not is_free(port) for _, port in (node.mqtt, node.web_mqtt)] == [listens] * 2, f"the listeners with {value}"
+            kit.kill(node)

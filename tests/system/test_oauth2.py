@@ -296,16 +296,13 @@ def test_rabbitmq_decides_the_same():
 
 
 def test_keys_that_an_earlier_version_ignored():
-    """After an upgrade, tokens are accepted and the keys are checked only when the operator enables them"""
+    """After an upgrade, the node starts with these keys only when the operator enables them"""
     with signer() as sign, kit.cluster(nodes=1, settings={**SETTINGS, **sign.settings}) as cluster:
         node = cluster.nodes[0]
         kit.terminate(node)
         (node.dir / "data" / "oauth2").unlink()
-        cluster.settings["auth_oauth2.resource_servers.1.id"] = "$(NOT_SET)"
-        kit.start(cluster, node)
-        assert not logs_in(node, sign(EVERYTHING)) and "auth_oauth2.enabled = true" in kit.read_log(node), "the upgraded node"
-        kit.terminate(node)
-        del cluster.settings["auth_oauth2.resource_servers.1.id"]
+        node.start()
+        kit.wait_for("the refusal", lambda: "set auth_oauth2.enabled = true" in kit.read_log(node) and node.process.pid() is None)
         cluster.settings.update({"auth_oauth2.enabled": "true", "management.disable_basic_auth": "true"})
         node.start()
         kit.wait_for("a token logs in", lambda: logs_in(node, sign()))

@@ -312,14 +312,12 @@ def test_settings(tmp_path):
         assert (tmp_path / "new").stat().st_mode & 0o077 == 0
 
 
-@pytest.mark.parametrize("version", ["1.0", "1.1"])
-def test_command_lines_of_1_0(tmp_path, version):
-    """The cluster chooses the table of --non-interactive, and whether delete passes over options that do not fit"""
-    with kit.cluster(nodes=1, settings={"compatibility_version": version}) as cluster:
-        tool, is_old = Tool(cluster.nodes[0], tmp_path), version == "1.0"
-        tool("--use guest --v / declare queue --name orders --auto_delete false")
-        assert ("| orders |" in tool("--non-interactive list queues")) == is_old
-        assert ("| orders |" in tool("list queues", NON_INTERACTIVE_MODE="true")) == is_old
+def test_commands_of_both_versions(tmp_path):
+    """--non-interactive chooses the table of version 2, and delete refuses options that do not fit"""
+    with kit.cluster(nodes=1) as cluster:
+        tool = Tool(cluster.nodes[0], tmp_path)
+        tool("declare queue --name orders --auto_delete false")
+        assert "|" not in tool("--non-interactive list queues") + tool("list queues", NON_INTERACTIVE_MODE="true")
         assert "|" not in tool("--non-interactive queues list") + tool("--table-style borderless list queues")
 
         def keys():
@@ -330,7 +328,7 @@ def test_command_lines_of_1_0(tmp_path, version):
         tool(f"declare {binding} --routing_key key")
         tool(f"delete {binding} --routing-key key")
         assert keys() == {""}
-        tool(f"delete {binding} --routing-key key", 0 if is_old else 1)
-        assert keys() == (set() if is_old else {""})
-        tool("delete queue --name orders --force true", 0 if is_old else 1)
-        tool("--i delete queue --name orders")
+        tool(f"delete {binding} --routing-key key", 1)
+        assert keys() == {""}
+        tool("delete queue --name orders --force true", 1)
+        tool("--idempotently delete queue --name orders")

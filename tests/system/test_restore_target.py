@@ -100,39 +100,3 @@ def test_damaged_backup_replaces_definitions(tmp_path, monkeypatch):
         report = json.loads(ctl(node, "restore", folder, "--skip-damaged", "--formatter", "json", code=PARTIAL))
         assert report["deleted_definitions"]["users"] == ["'operator'"]
         assert names(node, "users") == {"guest"} and names(node, "vhosts") == {"/"}
-
-
-@pytest.mark.parametrize(("groups", "source", "own"), [(1, "auto", "1.0"), (2, "1.0", "auto")])
-def test_damaged_backup_keeps_definitions_for_1_0(tmp_path, monkeypatch, groups, source, own):
-    """If the cluster or the backup has the version 1.0, --skip-damaged accepts a cluster that has definitions, and keeps them"""
-    monkeypatch.chdir(tmp_path)
-    folder = make_backup(tmp_path / "backup", 1, is_damaged=True, compatibility_version=source)
-    with backup_kit.cluster(1, {"cluster.groups": groups, "compatibility_version": own}) as target:
-        node, api = target.nodes[0], Api(target.nodes[0])
-        add_operator(node)
-        api.put("/exchanges/%2F/events", {"type": "topic"})
-        api.put("/policies/%2F/limit", {"pattern": "^small", "definition": {"max-length": 5}})
-        api.put("/queues/%2F/orders", {"durable": True})
-        api.put("/queues/%2F/own", {"durable": True})
-        refused(node, DATA, "queues of its own", "restore", folder, "--skip-damaged")
-        assert names(node, "queues") == {"orders", "own"} and not list(tmp_path.glob("*.json"))
-        api.delete("/queues/%2F/own")
-
-        assert "were deleted" not in ctl(node, "restore", folder, "--skip-damaged", code=PARTIAL)
-        await_messages(node, len(BODIES) - 1)
-        assert "tools" in ctl(node, "list_vhosts", **OPERATOR)
-        assert "events" in names(node, "exchanges") and names(node, "policies") == {"limit"}
-        assert not list(tmp_path.glob("*.json"))
-
-
-def test_nothing_is_deleted_beside_a_stopped_node(tmp_path, monkeypatch):
-    """With the compatibility version 1.0, --skip-damaged leaves the definitions alone while a node is down"""
-    monkeypatch.chdir(tmp_path)
-    folder = make_backup(tmp_path / "backup", 1, is_damaged=True)
-    with backup_kit.cluster(3, {"cluster.groups": 2, "compatibility_version": "1.0"}) as target:
-        node = target.nodes[0]
-        Api(node).put("/exchanges/%2F/events", {"type": "topic"})
-        kit.kill(target.nodes[2])
-        kit.wait_for("the node is down", lambda: not all(each["running"] for each in node.get_json("/api/nodes")))
-        refused(node, DATA, "All nodes must be running", "restore", folder, "--skip-damaged")
-        assert "events" in names(node, "exchanges")

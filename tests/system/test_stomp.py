@@ -366,16 +366,16 @@ def test_plugin_on_witness():
 
 
 def test_upgrade_opens_no_port():
-    """Settings that an older version ignored stay without effect, even if they are invalid, until stomp.enabled is set"""
+    """A node whose data predates STOMP does not start with its listeners until stomp.enabled is set once"""
     with stomp_cluster() as cluster:
-        node = cluster.nodes[0]
+        node, usual = cluster.nodes[0], cluster.settings
+        kit.kill(node)
         (node.dir / "data" / "stomp").unlink()      # Older versions do not write this file.
-        ignored = {"stomp.login_timeout": "soon", "web_stomp.ssl.port": 1, "stomp.default_pass": "encrypted:AAAA", "stomp.ssl_x": 1}
-        usual = cluster.settings
-        for settings, listens in (ignored, False), ({}, False), ({"stomp.enabled": "true"}, True), ({}, True):
-            kit.kill(node)
-            cluster.settings = {**usual, **settings}
+        node.start()
+        kit.wait_for("the refusal", lambda: "set stomp.enabled = true" in kit.read_log(node) and node.process.pid() is None)
+        for value, listens in ("false", False), ("auto", True):
+            cluster.settings = {**usual, "stomp.enabled": value}
             kit.start(cluster, node)
-            assert [not is_free(port) for _, port in (node.stomp, node.web)] == [listens] * 2, f"the listeners with {settings}"
+            assert [not is_free(port) for _, port in (node.stomp, node.web)] == [listens] * 2, f"the listeners with {value}"
             assert ("stomp.enabled = true" in enable_plugin(node)) == (not listens), "whether rabbitmq-plugins warns"
-        assert "set stomp.enabled = true" in kit.read_log(node), "the log does not say how to enable STOMP"
+            kit.kill(node)

@@ -65,7 +65,7 @@ def case_failing_messages(c: Any) -> None:
 
 def case_policies(c: Any) -> None:
     equal({name: attempts_in_queue(c, name) for name in ("older", "adopted", "off", "twice", "endless", "elsewhere", "unrouted")},
-          {"older": 9, "adopted": 7, "off": 9, "twice": 2, "endless": 9, "elsewhere": 3, "unrouted": 9})
+          {"older": 7, "adopted": 7, "off": 9, "twice": 2, "endless": 9, "elsewhere": 3, "unrouted": 9})
     send(c, "short", QUEUE, 1, 2, 3)
 
 
@@ -226,35 +226,6 @@ def case_literal_topics(c: Any) -> None:
     equal(bodies(drain(c, subscriber)), ["list"])
 
 
-AMBIGUOUS_TOPICS = ["London,UK", "topic://news"]
-
-
-def case_publish_to_ambiguous_topics(c: Any) -> None:
-    for topic in AMBIGUOUS_TOPICS:
-        send(c, topic, TOPIC, "old node")
-
-
-def case_during_upgrade(c: Any) -> None:
-    """Between its steps, it prints a line and waits for one."""
-    def check_own_messages() -> None:
-        for sender, subscriber in zip(senders, subscribers):
-            sender.send(Message(body="new node"))
-            equal(subscriber.receive().body, "new node")
-
-    senders = [producer(c, topic, TOPIC) for topic in AMBIGUOUS_TOPICS]
-    subscribers = [receiver_of(c, topic, TOPIC) for topic in AMBIGUOUS_TOPICS]
-    check_own_messages()
-    input("subscribed\n")
-    equal([one.receive().body for one in subscribers], ["old node"] * 2)
-    input("received\n")
-    check_own_messages()
-    for subscriber in subscribers:
-        subscriber.close()
-    subscribers = [receiver_of(c, topic, TOPIC) for topic in ("UK", "news")]
-    input("unsubscribed\n")
-    check_own_messages()
-
-
 def case_schedule_for_nobody(c: Any) -> None:
     send(c, "nobody-yet", TOPIC, "link", AMQ_SCHEDULED_DELAY=3600000)
     sender, transaction = producer(c, "nobody-yet", TOPIC), Transaction(c)
@@ -317,13 +288,13 @@ def case_short_outage(c: Any) -> None:
     assert failures <= 4, f"{failures} attempts in 3 s"
 
 
-def case_as_in_version_1_0(c: Any) -> None:
-    """This passes on version 1.0.0."""
-    equal(attempts_in_queue(c, "jobs"), 9)
-    equal(take(c, "jobs"), ["bad", "good"])
-    smith, audit = (receiver_of(c, topic, TOPIC) for topic in ("orders.Smith", "orders.*"))
-    send(c, "orders.Smith,Jones", TOPIC, "order")
-    equal([bodies(drain(c, one)) for one in (audit, smith)], [["order"], []])
+def case_declare_old_queue(c: Any) -> None:
+    """This runs on version 1.0.0."""
+    producer(c, "old", QUEUE)
+
+
+def case_old_queue(c: Any) -> None:
+    equal(attempts_in_queue(c, "old"), 7)
 
 
 def case_unsupported(c: Any) -> None:
