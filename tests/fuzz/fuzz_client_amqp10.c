@@ -1,5 +1,5 @@
 // room: node_sites_links_shovel
-/* The AMQP 1.0 client of shovels and migrations, fed with a server's bytes in pieces while it sends or receives.
+/* The AMQP 1.0 client of shovels, fed with a server's bytes in pieces while it sends or receives.
  *
  * Byte 0: bit 0 begins behind the handshake, bit 1 receives, bit 2 is settled. The client must write whole frames, and
  * a shovel's edits must turn each valid message into a valid one. */
@@ -36,8 +36,7 @@ static void on_event(void *self, const struct client_event *e)
     CHECK(!f->ended);
     f->ended = e->kind == CLIENT_EVENT_CLOSED;
     if (e->kind == CLIENT_EVENT_OPENED) client_channel_open(f->client, CHANNEL, 0);
-    if (e->kind == CLIENT_EVENT_CHANNEL_CLOSED) client_attach(f->client, e->channel, slice_str("/queues/other"), -1);
-    if (e->kind == CLIENT_EVENT_DRAINED) CHECK(!client_credit(f->client, e->channel));
+    if (e->kind == CLIENT_EVENT_CHANNEL_CLOSED) client_channel_open(f->client, e->channel, 0);
     if (e->kind == CLIENT_EVENT_CONFIRMED) CHECK(e->number > 0 && e->number <= f->published);
     if (e->kind != CLIENT_EVENT_DELIVERED) return;
     check_edits(f, e->body);
@@ -86,8 +85,6 @@ static void act(struct fuzz *f, struct random *r)
     if (random_percent(r, 2)) client_close(f->client, 200, "done");
     if (!client_channel_is_open(f->client, CHANNEL)) return;
     if (f->receives) client_grant(f->client, CHANNEL, 10);
-    if (f->receives && random_percent(r, 20)) client_drain(f->client, CHANNEL, (uint32_t)random_below(r, 20));
-    if (f->receives && random_percent(r, 5)) client_detach(f->client, CHANNEL);
     while (!f->receives && !client_is_full(f->client) && random_percent(r, 80)) {
         f->published++;
         client_publish(f->client, CHANNEL, &publish, slice_of(NULL, 0),

@@ -19,10 +19,6 @@
 /* A consumer argument. Unless it is true, a link's channel is closed at a compressed sub-batch of a stream. */
 #define AMQP_LINK_SKIP_COMPRESSED "x-skip-compressed"
 
-/* A consumer argument. If it is true, a message with an envelope (node/formats/amqp10/envelope.h) is delivered with that
- * in a header of the same name. */
-#define AMQP_LINK_ENVELOPE "x-warren-envelope"
-
 /* An argument of a passive queue.declare. For a stream, the reply's queue name is AMQP_LINK_STREAM_REPLY, followed by
  * the stream's ID and its next offset in hexadecimal. The numbers of its fork point and its restart point may follow
  * (node/queue/machine/fork_point.h). With AMQP_LINK_REPLAYS, an ordinary queue's replay log counts as a stream. */

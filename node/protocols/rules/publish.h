@@ -46,7 +46,6 @@ struct publish_request {
     /* The items of two arrays, whose permissions the caller has checked: routing keys that act as BCC, and the names
      * of queues that get the message besides those of its exchange. */
     struct slice more_keys, more_queues;
-    bool reports_unroutable; /* The protocol tells the sender of a message without a route, even if it is not `mandatory`. */
 };
 
 /* A checked message and its route. */

@@ -15,5 +15,5 @@ static const char help[] =
 
 int main(int argc, char **argv)
 {
-    return swarm_main("warren-link-sim", help, 20000, NULL, argc, argv);
+    return swarm_main("warren-link-sim", help, 20000, argc, argv);
 }

@@ -19,5 +19,5 @@ int main(int argc, char **argv)
 {
     static char output[BUFSIZ]; /* On the heap, it would make a run depend on what was printed before. */
     setvbuf(stdout, output, _IOLBF, sizeof output);
-    return swarm_main("warren-memory-sim", help, GREED_MS, NULL, argc, argv);
+    return swarm_main("warren-memory-sim", help, GREED_MS, argc, argv);
 }

@@ -20,5 +20,5 @@ static const char help[] =
 
 int main(int argc, char **argv)
 {
-    return swarm_main("warren-pair-sim", help, 25000, NULL, argc, argv);
+    return swarm_main("warren-pair-sim", help, 25000, argc, argv);
 }

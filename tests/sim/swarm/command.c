@@ -90,7 +90,6 @@ int swarm_command(const char *program, const struct sim_options *options, uint64
         if (one.mqtt) printf(" --mqtt");
         if (one.kafka) printf(one.transactions ? " --transactions" : " --kafka");
         if (one.witness) printf(" --witness");
-        if (one.scenario) printf(" --scenario %s", one.scenario);
         if (one.wipes) printf(" --wipes %u", one.wipes);
         printf("\n");
         return code;
@@ -114,14 +113,14 @@ static const char *read_number(const char *text, char end, uint64_t *number)
     return *rest == end ? rest + 1 : NULL;
 }
 
-int swarm_main(const char *program, const char *help, uint64_t run_ms, const char *scenario, int argc, char **argv)
+int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc, char **argv)
 {
     static const struct option names[] = {
         {"seeds", required_argument, NULL, 's'}, {"forever", no_argument, NULL, 'f'},
         {"run", required_argument, NULL, 'r'},   {"keep-going", no_argument, NULL, 'k'},
         {"help", no_argument, NULL, 'h'},        {"amqp10", no_argument, NULL, 'a'},
         {"mqtt", no_argument, NULL, 'm'},        {"kafka", no_argument, NULL, 'K'},
-        {"plan", required_argument, NULL, 'p'},  {"scenario", required_argument, NULL, 'S'},
+        {"plan", required_argument, NULL, 'p'},
         {"transactions", no_argument, NULL, 'x'},
         {"queue-moves", no_argument, NULL, 'V'}, {0}};
     struct sim_options options = {.swarm = true, .run_ms = run_ms};
@@ -134,8 +133,6 @@ int swarm_main(const char *program, const char *help, uint64_t run_ms, const cha
             return usage(program, "--run needs a positive number");
         if (option == '?') return usage(program, "unknown option");
         if (option == 'h') return fputs(help, stdout) < 0;
-        if (option == 'S' && (!scenario || strcmp(optarg, scenario) != 0)) return usage(program, "no such scenario");
-        if (option == 'S') options.scenario = optarg;
         if (option == 'p') options.plan = optarg;
         options.amqp10 |= option == 'a';
         options.queue_moves |= option == 'V';

@@ -11,9 +11,8 @@
 int swarm_command(const char *program, const struct sim_options *options, uint64_t first, uint64_t last,
                   bool keep_going);
 
-/* The whole command line of a simulator that has no options of its own. `run_ms` is the default of --run, and
- * `scenario` is the only value that --scenario accepts, or NULL. */
-int swarm_main(const char *program, const char *help, uint64_t run_ms, const char *scenario, int argc, char **argv);
+/* The whole command line of a simulator that has no options of its own. `run_ms` is the default of --run, and */
+int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc, char **argv);
 
 /* Runs one seed. Returns true and a summary in `text`, or false and the finding; the finding's details go to stdout. */
 bool swarm_run(const struct sim_options *options, char *text, size_t text_size);

@@ -127,5 +127,5 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
 
 int main(int argc, char **argv)
 {
-    return swarm_main("warren-value-sim", help, RUN_MS, NULL, argc, argv);
+    return swarm_main("warren-value-sim", help, RUN_MS, argc, argv);
 }

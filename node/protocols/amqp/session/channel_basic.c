@@ -93,7 +93,6 @@ void channel_basic_consume(struct channel *ch, const struct amqp_method *m)
     c->no_ack = consume->no_ack;
     c->exclusive = consume->exclusive;
     c->identify = arguments.identify;
-    if (ch->session->link_id) amqp_table_find_bool(consume->arguments, AMQP_LINK_ENVELOPE, &c->wants_envelope);
     c->prefetch = ch->prefetch;
     if (consume->arguments.size)
         c->arguments = slice_of(mem_strndup((const char *)consume->arguments.data, consume->arguments.size),

@@ -15,7 +15,6 @@ struct additions {
     bool has_count;
     uint64_t delivery_count; /* x-delivery-count: how often a delivery has failed */
     struct slice identity;   /* x-deduplication-header, if it has none; empty: nothing */
-    struct slice envelope;   /* AMQP_LINK_ENVELOPE; empty: nothing */
 };
 static const char count_key[] = "x-delivery-count", identity_key[] = "x-deduplication-header";
 
@@ -34,7 +33,6 @@ static struct slice properties_with(struct slice properties, const struct additi
     struct amqp_value v;
     bool identified = !add->identity.size;
     if (amqp_properties_brief(properties, &brief)) return properties;
-    if (add->envelope.size) amqp_table_put_string(&headers, AMQP_LINK_ENVELOPE, add->envelope);
     struct reader r = reader_of(brief.headers);
     while (amqp_table_next(&r, &name, &v)) {
         identified |= slice_is(name, identity_key);
@@ -120,8 +118,7 @@ void channel_deliver(struct channel *ch, struct consumer *c, const struct sessio
     struct buf space = {0};
     struct additions add = additions_of(s, d);
     if (c->identify) add.identity = identity_of(s, c, d, identity);
-    if (c->wants_envelope) add.envelope = d->content.envelope;
-    bool has_additions = add.has_count || c->identify || add.envelope.size;
+    bool has_additions = add.has_count || c->identify;
     struct amqp_delivery out = {
         .consumer_tag = channel_consumer_tag(c),
         .delivery_tag = tag,

@@ -47,8 +47,7 @@ enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange,
                                       .body = m->body,
                                       .envelope = m->envelope,
                                       .brief = &m->brief,
-                                      .transactional = transactional,
-                                      .reports_unroutable = true};
+                                      .transactional = transactional};
     uint64_t now_ms = s->connection->conn.now_ms;
     struct activemq_name list = {key, exchange.size > 0};
     enum rule_result result = is_list ? activemq_prepare(&s->publisher, slice_str(AMQP10_TOPIC_EXCHANGE), list, request,

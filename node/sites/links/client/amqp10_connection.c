@@ -20,14 +20,11 @@ void client10_init(struct client *c, const struct client_amqp10 *settings)
     char container_id[sizeof "warren-link-" + 16];
     snprintf(container_id, sizeof container_id, "warren-link-%016llx", (unsigned long long)c->link_id);
     bool smaller_frames = uri->frame_max && uri->frame_max < CLIENT_FRAME_MAX;
-    uint16_t link_count = settings->links_max ? settings->links_max : CLIENT10_SHOVEL_LINKS;
-    CHECK(link_count <= CLIENT_LINKS_MAX);
     c->amqp10 = mem_alloc(sizeof *c->amqp10);
     *c->amqp10 = (struct client10){
         .receives = settings->receives,
         .settled = settings->settled,
-        .links = mem_zalloc(link_count * sizeof(struct client10_link)),
-        .link_count = link_count,
+        .links = mem_zalloc(CLIENT10_LINKS * sizeof(struct client10_link)),
         .address = mem_strdup(settings->address),
         .hostname = hostname_of(uri),
         .container_id = mem_strdup(uri->container_id ? uri->container_id : container_id),
@@ -38,7 +35,7 @@ void client10_init(struct client *c, const struct client_amqp10 *settings)
 
 void client10_destroy(struct client10 *a)
 {
-    for (size_t i = 0; i < a->link_count; i++) {
+    for (size_t i = 0; i < CLIENT10_LINKS; i++) {
         buf_close(&a->links[i].partial);
         block_queue_close(&a->links[i].blocks);
     }
@@ -143,7 +140,7 @@ static void on_begin(struct client *c, const struct amqp10_begin *begin)
 {
     c->amqp10->next_incoming_id = begin->next_outgoing_id;
     c->amqp10->remote_window = begin->incoming_window;
-    c->channel_max = c->amqp10->link_count;
+    c->channel_max = CLIENT10_LINKS;
     if (begin->handle_max < c->channel_max) c->channel_max = (uint16_t)(begin->handle_max + 1);
     client_on_running(c);
 }

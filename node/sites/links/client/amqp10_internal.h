@@ -6,7 +6,7 @@
 #include "node/sites/links/client/client_internal.h"
 
 enum {
-    CLIENT10_SHOVEL_LINKS = 7,
+    CLIENT10_LINKS = 7,
     CLIENT10_WINDOW = 65535, /* transfer frames; the link's credit and the socket are the real limits */
 };
 
@@ -26,7 +26,6 @@ enum client10_link_state {
     CLIENT10_ATTACHING,
     CLIENT10_REFUSED, /* The server's detach, with the reason, is still to come. */
     CLIENT10_ATTACHED,
-    CLIENT10_DETACHING, /* We have sent our detach. */
 };
 
 /* Our handle for a link is its index, and its channel is the index plus one. */
@@ -37,7 +36,6 @@ struct client10_link {
     uint64_t token;
     uint64_t published;
     uint64_t tag; /* of the message that is being received */
-    bool is_draining;
     /* A message that is being received, or the part of a published message that waits for credit or for the window. */
     struct buf partial;
     struct block_queue blocks; /* of that message: the received ones before `partial`, or the unsent ones after it */
@@ -63,7 +61,6 @@ struct client10 {
     uint32_t next_outgoing_id, remote_window;
     uint32_t next_incoming_id, received_since_flow;
     struct client10_link *links;
-    uint16_t link_count;
 
     /* A ring of our deliveries `unsettled_first` .. `next_delivery` - 1. Their low 32 bits are the delivery IDs. */
     struct client10_unsettled *unsettled;

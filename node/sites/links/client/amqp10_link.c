@@ -49,9 +49,10 @@ static void put_terminus(struct buf *b, const struct client10 *a, enum amqp10_co
     buf_close(&released);
 }
 
-static void put_attach(struct client *c, uint16_t channel, uint64_t token, struct slice address, struct slice properties)
+void client10_attach(struct client *c, uint16_t channel, uint64_t token)
 {
     struct client10 *a = c->amqp10;
+    struct slice address = slice_str(a->address);
     struct buf source = {0}, target = {0};
     char name[LINK_NAME_SIZE];
     CHECK(a->links[channel - 1].state == CLIENT10_UNUSED);
@@ -64,54 +65,21 @@ static void put_attach(struct client *c, uint16_t channel, uint64_t token, struc
                                    .snd_settle_mode = a->settled ? AMQP10_SEND_SETTLED : AMQP10_SEND_UNSETTLED,
                                    .source = buf_slice(&source),
                                    .target = buf_slice(&target),
-                                   .properties = properties,
                                    .initial_delivery_count.present = !a->receives};
     client10_put(c, &(struct amqp10_performative){.code = AMQP10_ATTACH, .attach = attach});
     buf_close(&source);
     buf_close(&target);
 }
 
-void client10_attach(struct client *c, uint16_t channel, uint64_t token)
-{
-    put_attach(c, channel, token, slice_str(c->amqp10->address), slice_of(NULL, 0));
-}
-
-void client_attach(struct client *c, uint16_t channel, struct slice address, int32_t priority)
-{
-    struct buf properties = {0};
-    CHECK(channel && channel <= c->channel_max);
-    if (c->phase != CLIENT_PHASE_RUNNING) return;
-    size_t at = amqp10_open_map(&properties);
-    amqp10_put_symbol(&properties, slice_str("rabbitmq:priority"));
-    amqp10_put_integer(&properties, priority);
-    amqp10_close(&properties, at, 2);
-    put_attach(c, channel, 0, address, buf_slice(&properties));
-    buf_close(&properties);
-}
-
-static void put_detach(struct client *c, uint16_t channel, bool closed)
-{
-    client10_put(c, &(struct amqp10_performative){.code = AMQP10_DETACH,
-                                                  .detach = {.handle = channel - 1u, .closed = closed}});
-}
-
-void client_detach(struct client *c, uint16_t channel)
-{
-    struct client10_link *link = &c->amqp10->links[channel - 1];
-    if (link->state != CLIENT10_ATTACHED || c->phase != CLIENT_PHASE_RUNNING) return;
-    link->state = CLIENT10_DETACHING;
-    put_detach(c, channel, true);
-}
-
 bool client10_has_link(const struct client *c, uint16_t channel)
 {
-    return channel && channel <= c->amqp10->link_count && c->amqp10->links[channel - 1].state != CLIENT10_UNUSED;
+    return channel && channel <= CLIENT10_LINKS && c->amqp10->links[channel - 1].state != CLIENT10_UNUSED;
 }
 
 static struct client10_link *find_attaching(struct client *c, struct slice wanted)
 {
     char name[LINK_NAME_SIZE];
-    for (struct client10_link *link = c->amqp10->links; link < c->amqp10->links + c->amqp10->link_count; link++)
+    for (struct client10_link *link = c->amqp10->links; link < c->amqp10->links + CLIENT10_LINKS; link++)
         if (link->state == CLIENT10_ATTACHING && slice_equal(link_name(c, client10_channel_of(c, link), name), wanted))
             return link;
     return NULL;
@@ -153,7 +121,8 @@ static void on_detach(struct client *c, struct client10_link *link, const struct
     if (!amqp10_error_read(detach->error, &error)) error = (struct amqp10_error){0};
     /* A refused attach is never the fault of a message that waits for it. */
     bool blames_message = link->state == CLIENT10_ATTACHED && client10_blames_message(&error);
-    if (link->state != CLIENT10_DETACHING) put_detach(c, channel, detach->closed);
+    client10_put(c, &(struct amqp10_performative){.code = AMQP10_DETACH,
+                                                  .detach = {.handle = channel - 1u, .closed = detach->closed}});
     client10_forget_transfers(c, channel);
     buf_close(&link->partial);
     block_queue_close(&link->blocks);
@@ -192,20 +161,6 @@ void client_grant(struct client *c, uint16_t channel, uint32_t credit)
     client10_put_flow(c, link, false, false);
 }
 
-uint32_t client_credit(const struct client *c, uint16_t channel)
-{
-    return c->amqp10->links[channel - 1].credit;
-}
-
-void client_drain(struct client *c, uint16_t channel, uint32_t credit)
-{
-    struct client10_link *link = &c->amqp10->links[channel - 1];
-    if (link->state != CLIENT10_ATTACHED) return;
-    if (credit > link->credit) link->credit = credit;
-    link->is_draining = true;
-    client10_put_flow(c, link, true, false);
-}
-
 void client_ask_available(struct client *c, uint16_t channel)
 {
     const struct client10_link *link = &c->amqp10->links[channel - 1];
@@ -219,23 +174,10 @@ static uint32_t left_of(uint32_t granted, uint32_t seen, uint32_t sent)
     return granted > in_flight ? granted - in_flight : 0;
 }
 
-/* The server shows the end of a drain by counting the unused credit as deliveries. */
-static void note_drained(struct client *c, struct client10_link *link, const struct amqp10_flow *flow)
-{
-    uint32_t unused = link->credit;
-    if (!flow->delivery_count.present || flow->delivery_count.value != link->delivery_count + unused) return;
-    link->delivery_count += unused;
-    link->credit = 0;
-    link->is_draining = false;
-    c->event(c->self, &(struct client_event){
-                          .kind = CLIENT_EVENT_DRAINED, .channel = client10_channel_of(c, link), .number = unused});
-}
-
 static void on_flow(struct client *c, struct client10_link *link, const struct amqp10_flow *flow)
 {
     struct client10 *a = c->amqp10;
     a->remote_window = left_of(flow->incoming_window, flow->next_incoming_id.value, a->next_outgoing_id);
-    if (link && link->state == CLIENT10_DETACHING) link = NULL;
     bool sends = link && !a->receives;
     if (sends && flow->link_credit.present)
         link->credit = left_of(flow->link_credit.value, flow->delivery_count.value, link->delivery_count);
@@ -250,7 +192,6 @@ static void on_flow(struct client *c, struct client10_link *link, const struct a
         c->event(c->self, &(struct client_event){.kind = CLIENT_EVENT_AVAILABLE,
                                                  .channel = client10_channel_of(c, link),
                                                  .number = flow->available.value});
-    if (link && link->is_draining) note_drained(c, link, flow);
 }
 
 /* --- Frames --- */
@@ -258,7 +199,7 @@ static void on_flow(struct client *c, struct client10_link *link, const struct a
 /* Fails the connection if there is no such link. */
 static struct client10_link *find_attached(struct client *c, uint32_t remote_handle)
 {
-    for (struct client10_link *link = c->amqp10->links; link < c->amqp10->links + c->amqp10->link_count; link++)
+    for (struct client10_link *link = c->amqp10->links; link < c->amqp10->links + CLIENT10_LINKS; link++)
         if (link->state > CLIENT10_ATTACHING && link->remote_handle == remote_handle) return link;
     client_fail(c, AMQP_COMMAND_INVALID, "the server used handle %u, which is not attached", remote_handle);
     return NULL;

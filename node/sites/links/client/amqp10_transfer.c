@@ -75,7 +75,7 @@ uint64_t client10_publish(struct client *c, uint16_t channel, struct slice start
 
 void client10_send_waiting(struct client *c)
 {
-    for (struct client10_link *link = c->amqp10->links; link < c->amqp10->links + c->amqp10->link_count; link++) {
+    for (struct client10_link *link = c->amqp10->links; link < c->amqp10->links + CLIENT10_LINKS; link++) {
         if (c->amqp10->receives || !link->has_partial) continue;
         while (link->has_partial && may_send(c, link) && c->output.size < LINK_BLOCK_BYTES) {
             bool needs_block = link->blocks.size && link->partial.size <= c->frame_max;
@@ -99,14 +99,14 @@ void client10_continue(struct client *c)
 
 bool client10_has_unsent(const struct client *c)
 {
-    for (size_t i = 0; i < c->amqp10->link_count; i++)
+    for (size_t i = 0; i < CLIENT10_LINKS; i++)
         if (!c->amqp10->receives && c->amqp10->links[i].has_partial) return true;
     return false;
 }
 
 bool client10_is_blocked(const struct client *c)
 {
-    for (const struct client10_link *link = c->amqp10->links; link < c->amqp10->links + c->amqp10->link_count; link++)
+    for (const struct client10_link *link = c->amqp10->links; link < c->amqp10->links + CLIENT10_LINKS; link++)
         if (!c->amqp10->receives && link->has_partial && !may_send(c, link)) return true;
     return false;
 }
@@ -119,7 +119,7 @@ bool client10_is_full(const struct client *c)
 
 bool client10_holds_files(const struct client *c)
 {
-    for (size_t i = 0; i < c->amqp10->link_count; i++)
+    for (size_t i = 0; i < CLIENT10_LINKS; i++)
         if (c->amqp10->links[i].blocks.file_bytes) return true;
     return false;
 }
@@ -241,7 +241,7 @@ void client10_on_transfer(struct client *c, struct client10_link *link, const st
 
 bool client10_is_receiving_blocks(const struct client *c)
 {
-    for (size_t i = 0; i < c->amqp10->link_count; i++)
+    for (size_t i = 0; i < CLIENT10_LINKS; i++)
         if (c->amqp10->receives && c->amqp10->links[i].blocks.size) return true;
     return false;
 }

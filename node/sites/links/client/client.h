@@ -29,7 +29,6 @@ enum {
     CLIENT_OUTPUT_HIGH = 1 << 20,   /* bytes waiting for the socket above which client_is_full() */
     CLIENT_BUFFER_MIN = 32 << 10,   /* the least that client_limit_buffers() makes of that */
     CLIENT_HEARTBEAT_S = 10,        /* what is asked for when the URI does not say; the lower of both sides counts */
-    CLIENT_LINKS_MAX = 256,         /* of AMQP 1.0; RabbitMQ allows a session no more by default */
 };
 
 struct client_amqp10 {
@@ -37,7 +36,6 @@ struct client_amqp10 {
     const struct client_uri *uri; /* after client_uri_adapt_to_amqp10() */
     bool receives;                /* from the address; otherwise it sends to it */
     bool settled;                 /* Messages travel without outcomes. */
-    uint16_t links_max;           /* at most CLIENT_LINKS_MAX; 0: as many as a shovel needs */
 };
 
 struct client_settings { /* strings are copied */
@@ -74,7 +72,6 @@ enum client_event_kind {
     CLIENT_EVENT_CANCELLED,      /* method: basic.cancel, sent by the server */
     CLIENT_EVENT_WRITABLE,       /* the output was full of publishes and is not any more */
     CLIENT_EVENT_AVAILABLE,      /* AMQP 1.0; number: the messages that are ready at the address */
-    CLIENT_EVENT_DRAINED,        /* AMQP 1.0: the reply to client_drain(); number: the credit that found no message */
 };
 
 /* All slices are borrowed for the call. */
@@ -186,16 +183,6 @@ bool client_is_amqp10(const struct client *c);
 void client_start_at_offset(struct client *c, uint64_t offset);
 /* Raises a receiving link's credit to `credit` if at most half of that is left. It never lowers the credit. */
 void client_grant(struct client *c, uint16_t channel, uint32_t credit);
-/* Is like client_channel_open() for a link to `address`. RabbitMQ and Warren give a receiver this consumer priority. */
-void client_attach(struct client *c, uint16_t channel, struct slice address, int32_t priority);
-/* Ends an attached link. The server takes back its unacknowledged messages, and those that are still on their way. The
- * channel is free again after CLIENT_EVENT_CHANNEL_CLOSED. */
-void client_detach(struct client *c, uint16_t channel);
-/* Returns how many more messages a receiving link can get, including those that are on their way. */
-uint32_t client_credit(const struct client *c, uint16_t channel);
-/* Raises a receiving link's credit to `credit`, and asks the server to use it up at once. CLIENT_EVENT_DRAINED follows the
- * last message, and the link then has no credit. */
-void client_drain(struct client *c, uint16_t channel, uint32_t credit);
 /* Asks for CLIENT_EVENT_AVAILABLE. Not every server answers. */
 void client_ask_available(struct client *c, uint16_t channel);
 

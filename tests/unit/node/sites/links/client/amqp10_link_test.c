@@ -57,7 +57,7 @@ static int open_scene(void **state)
     s = (struct scene){0};
     assert_false(client_uri_parse(slice_str("amqp://u:p@host"), &s.uri, NULL));
     struct client_settings settings = client_settings_of(&s.uri);
-    settings.amqp10 = (struct client_amqp10){"", &s.uri, .receives = true, .links_max = CLIENT_LINKS_MAX};
+    settings.amqp10 = (struct client_amqp10){"/queues/q", &s.uri, .receives = true};
     s.client = client_create(&settings, on_event, &s, 0);
     amqp10_protocol_header_put(&b, AMQP10_LAYER_SASL);
     amqp10_frame_put(
@@ -84,12 +84,11 @@ static int close_scene(void **state)
 }
 
 /* The server's handle is the channel. */
-static void attach(struct scene *s, uint16_t channel, const char *address)
+static void attach(struct scene *s, uint16_t channel)
 {
-    client_attach(s->client, channel, slice_str(address), -1);
+    client_channel_open(s->client, channel, 0);
     struct amqp10_attach request = written(s).attach;
-    assert_non_null(memmem(request.source.data, request.source.size, address, strlen(address)));
-    assert_non_null(memmem(request.properties.data, request.properties.size, "rabbitmq:priority\x54\xff", 19));
+    assert_non_null(memmem(request.source.data, request.source.size, "/queues/q", strlen("/queues/q")));
     answer(s, (struct amqp10_performative){.code = AMQP10_ATTACH,
                                            .attach = {.name = request.name,
                                                       .handle = channel,
@@ -105,21 +104,14 @@ static void transfer(struct scene *s, uint16_t channel, uint32_t id, bool more)
     answer(s, (struct amqp10_performative){.code = AMQP10_TRANSFER, .transfer = t});
 }
 
-static void report_count(struct scene *s, uint16_t channel, uint32_t delivery_count)
-{
-    struct amqp10_flow flow = {.handle = amqp10_some(channel), .delivery_count = amqp10_some(delivery_count)};
-    answer(s, (struct amqp10_performative){.code = AMQP10_FLOW, .flow = flow});
-}
-
-static void each_link_has_its_address_and_its_tags(void **state)
+static void each_link_has_its_own_tags(void **state)
 {
     struct scene *s = *state;
-    assert_int_equal(client_channel_max(s->client), 100);
-    attach(s, 1, "/queues/first");
-    attach(s, 100, "/queues/last");
+    attach(s, 1);
+    attach(s, 2);
     transfer(s, 1, 5, true);
-    transfer(s, 100, 6, false);
-    assert_int_equal(s->last.channel, 100);
+    transfer(s, 2, 6, false);
+    assert_int_equal(s->last.channel, 2);
     assert_int_equal((uint32_t)s->tag, 6);
     transfer(s, 1, 5, false);
     assert_int_equal(s->last.channel, 1);
@@ -129,48 +121,23 @@ static void each_link_has_its_address_and_its_tags(void **state)
     assert_int_equal(disposition.last.value, 5);
 }
 
-static void a_drain_ends_after_the_last_message(void **state)
+static void a_detached_link_can_be_used_again(void **state)
 {
     struct scene *s = *state;
-    attach(s, 2, "/queues/q");
-    client_drain(s->client, 2, 10);
-    struct amqp10_flow flow = written(s).flow;
-    assert_true(flow.drain);
-    assert_int_equal(flow.link_credit.value, 10);
-    transfer(s, 2, 0, false);
-    report_count(s, 2, 1);
-    assert_int_equal(s->last.kind, CLIENT_EVENT_DELIVERED);
-    assert_int_equal(client_credit(s->client, 2), 9);
-    report_count(s, 2, 10);
-    assert_int_equal(s->last.kind, CLIENT_EVENT_DRAINED);
-    assert_int_equal(s->last.number, 9);
-    client_grant(s->client, 2, 1);
-    assert_int_equal(written(s).flow.delivery_count.value, 10);
-}
-
-static void a_detached_link_delivers_nothing_and_can_be_used_again(void **state)
-{
-    struct scene *s = *state;
-    attach(s, 1, "/queues/q");
-    client_detach(s->client, 1);
-    assert_int_equal(written(s).code, AMQP10_DETACH);
-    unsigned events = s->events;
-    transfer(s, 1, 0, false);
-    assert_int_equal(s->events, events);
+    attach(s, 1);
     answer(s, (struct amqp10_performative){.code = AMQP10_DETACH, .detach = {.handle = 1, .closed = true}});
     assert_int_equal(s->last.kind, CLIENT_EVENT_CHANNEL_CLOSED);
-    assert_int_equal(client_output(s->client)->size, 0);
-    attach(s, 1, "/queues/other");
-    transfer(s, 1, 1, false);
+    assert_int_equal(written(s).code, AMQP10_DETACH);
+    attach(s, 1);
+    transfer(s, 1, 0, false);
     assert_int_equal(s->last.kind, CLIENT_EVENT_DELIVERED);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(each_link_has_its_address_and_its_tags, open_scene, close_scene),
-        cmocka_unit_test_setup_teardown(a_drain_ends_after_the_last_message, open_scene, close_scene),
-        cmocka_unit_test_setup_teardown(a_detached_link_delivers_nothing_and_can_be_used_again, open_scene, close_scene),
+        cmocka_unit_test_setup_teardown(each_link_has_its_own_tags, open_scene, close_scene),
+        cmocka_unit_test_setup_teardown(a_detached_link_can_be_used_again, open_scene, close_scene),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
