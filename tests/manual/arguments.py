@@ -30,8 +30,7 @@ UNDOCUMENTED = {
     "x-warren-new",
     "x-owner", "x-warren-replays", "x-warren-last-batch", "x-warren-stream-end",    # set by Warren for its own shovels and federation links
     "x-warren-offset",
-    "x-warren-count", "x-warren-envelope",    # asked for only by a migration link
-    "x-acquired-count", "x-mqtt-publish-qos", "x-opt-rabbitmq-",    # set by RabbitMQ; a migration link only recognises them
+    "x-warren-envelope",
     "x-event", "x-jms-topic", "x-lvc", "x-riak", "x-rtopic", "x-script",    # exchange types that an import skips
 }
 

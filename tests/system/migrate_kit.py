@@ -6,7 +6,6 @@ import os
 import struct
 import subprocess
 import sys
-import time
 import typing
 
 import kit
@@ -21,13 +20,11 @@ __all__ = ["path_of"]
 
 PASSWORD = "old p@ss/word"
 SASL_HANDSHAKE = 18
-BIND_WAIT_S = 3     # for which Warren delays the reply to a binding, at least, if its proxy is not bound
 PLUGINS = (*rabbitmq.PLUGINS, "rabbitmq_stream")
 EVERYTHING = {"configure": ".*", "write": ".*", "read": ".*"}
 STREAM = {"x-queue-type": "stream"}
 QUORUM = {"x-queue-type": "quorum"}
 OWN = "warren-migration"
-NOTICE_S = 60   # RabbitMQ's statistics take up to ten seconds to show a basic.get.
 
 
 class StreamClient(stream_client.Client):
@@ -125,42 +122,6 @@ class Pair:
                     for one in side.api.get(f"/api/{kind}") if one["name"].startswith("warren-migration.")]
 
 
-def announce(connection: typing.Any, exchange: str, key: str, bodies: list[bytes], **properties: typing.Any) -> None:
-    """Publishes messages that need no route on this broker, and waits for their confirms."""
-    connection.open_channel(2)
-    connection.call(2, "confirm.select")
-    for body in bodies:
-        connection.publish(2, exchange, key, body, **properties)
-    connection.flush()
-    while (event := connection.poll(kit.PATIENCE * kit.busyness())) and event.name == "basic.ack":
-        if event.fields["delivery_tag"] == len(bodies):
-            return
-    raise AssertionError(f"{event} instead of a confirm")
-
-
-def new_subscriber_hears(subscriber: Side, publisher: Side, key: str, exchange: str = "amq.topic", count: int = 20) -> None:
-    """Binds a new queue, and at once publishes to it on the other broker. An exchange that is not built in is declared on both."""
-    def declare(connection: typing.Any) -> None:
-        if not exchange.startswith("amq."):
-            connection.call(1, "exchange.declare", exchange=exchange, type="topic", durable=True)
-
-    def bind() -> str | None:
-        """Warren promises nothing if it has given up waiting for the link, as it can on a slow machine."""
-        queue = subscribing.call(1, "queue.declare", queue="", exclusive=True).fields["queue"]
-        began = time.monotonic()
-        subscribing.call(1, "queue.bind", queue=queue, exchange=exchange, routing_key=key)
-        return str(queue) if time.monotonic() - began < BIND_WAIT_S else None
-
-    with subscriber.connected() as subscribing, publisher.connected() as publishing:
-        declare(subscribing)
-        queue = kit.wait_for("a binding gets its reply in time", bind, 120)
-        declare(publishing)
-        announce(publishing, exchange, key, kit.numbered(count), message_id=key)
-        events = kit.consume(subscribing, queue, count, timeout=60 * kit.busyness())
-    assert sorted(kit.bodies_of(events)) == sorted(kit.numbered(count))
-    assert {(event.fields["routing_key"], event.properties["message_id"]) for event in events} == {(key, key)}
-
-
 @contextlib.contextmanager
 def pair(version: str = "3.10", nodes: int = 1, plugins: tuple[str, ...] = (),
          settings: dict[str, str] | None = None) -> typing.Iterator[Pair]:
@@ -172,35 +133,6 @@ def pair(version: str = "3.10", nodes: int = 1, plugins: tuple[str, ...] = (),
         yield Pair(node, cluster)
 
 
-def write_link(both, **more):
-    value = {"vhost": "/", "uri": [f"amqp://guest:guest@127.0.0.1:{both.rabbit.amqp_port}/%2F"],
-             "management-uri": both.rabbit.url.replace("//", "//guest:guest@"), **more}
-    parameter = {"vhost": OWN, "component": "migration-link", "name": "link", "value": value}
-    both.warren.api.post("/api/definitions", {"vhosts": [{"name": OWN}], "parameters": [parameter]})
-
-
-def set_link(both, **more):
-    write_link(both, **more)
-    kit.wait_for("the link runs", lambda: (one := status(both)).get("state") == "running" and one["drain"] == more.get("drain") and
-                 (one["has_listing"] or one.get("listing_error")))
-
-
-def status(both):
-    return next(iter(both.warren.api.get(f"/api/shovels/{OWN}")), {})
-
-
-def state_of(both, queue):
-    return status(both).get("queues", {}).get(queue, {})
-
-
-def declare(both, queue, arguments=None, key=None):
-    for side in (both.rabbit, both.warren):
-        with side.connected() as connection:
-            kit.declare(connection, queue, arguments=arguments or {})
-            if key:
-                connection.call(1, "queue.bind", queue=queue, exchange="amq.topic", routing_key=key)
-
-
 def send(side, key, bodies, exchange="", **properties):
     with side.connected() as connection:
         kit.publish(connection, key, bodies, exchange, **properties)
@@ -209,7 +141,3 @@ def send(side, key, bodies, exchange="", **properties):
 def ready(side, queue):
     with side.connected() as connection:
         return connection.call(1, "queue.declare", queue=queue, passive=True).fields["message_count"]
-
-
-def directions(both):
-    return (both.rabbit, both.warren), (both.warren, both.rabbit)

@@ -11,7 +11,7 @@ from manual_pages import commands
 from migrate_kit import EVERYTHING, PASSWORD, QUORUM, STREAM, send
 from places import ROOT
 
-from ctl.cutover import shovels
+from ctl.cutover import differences, shovels
 from ctl.cutover.checks import Facts, plan_of
 from ctl.cutover.mover import Mover
 from ctl.cutover.steps import pause_conflicts
@@ -119,6 +119,31 @@ def test_counts_during_a_move(state, reply, left):
     assert mover.left == {Q: left}
 
 
+def named_in(findings):
+    assert all(one.severity == "note" for one in findings)
+    return [one.names for one in findings]
+
+
+def test_differences_of_nodes():
+    """A dry run names missing plugins and listeners, and the plugins whose settings or retained messages stay behind"""
+    assert differences.about_nodes({"rabbitmq_management"}, {"amqp", "clustering", "http/prometheus"}, {"amqp"}) == []
+    plugins = {"rabbitmq_management", "rabbitmq_lvc_exchange", "rabbitmq_auth_backend_ldap", "rabbitmq_mqtt"}
+    assert named_in(differences.about_nodes(plugins, {"amqp", "mqtt"}, {"amqp"})) == [
+        ["rabbitmq_lvc_exchange"], ["rabbitmq_auth_backend_ldap"], ["mqtt"], ["rabbitmq_mqtt"]]
+
+
+def test_differences_of_definitions():
+    """A dry run names hash exchanges, ignored settings, mirroring policies, and the new quorum queues of RabbitMQ 4"""
+    queues = {("/", one["name"]): one for one in (queue(arguments={"x-queue-mode": "lazy"}), queue("new", type="quorum"),
+                                                  queue("present", type="quorum"))}
+    document = {"queues": [queue(), queue("new")],
+                "exchanges": [queue("hash", type="x-consistent-hash"), queue("plain", type="topic")],
+                "policies": [queue("ha", definition={"ha-mode": "all"}), queue("ttl", definition={"message-ttl": 1})]}
+    expected = [["'hash' in vhost '/'"], ["queue-mode of 'q' in vhost '/'"], ["'ha' in vhost '/'"]]
+    assert named_in(differences.about_definitions(queues, document, 3)) == expected
+    assert named_in(differences.about_definitions(queues, document, 4)) == [*expected, ["'new' in vhost '/'"]]
+
+
 def assert_backlog(side, bodies):
     for name in ("classic", "quorum"):
         events = side.take(name, len(bodies))
@@ -144,7 +169,7 @@ def test_there_and_back():
             for name, arguments in (("classic", {}), ("quorum", QUORUM)):
                 kit.declare(connection, name, arguments=arguments)
                 connection.call(1, "queue.bind", queue=name, exchange="amq.topic", routing_key="order.*")
-            kit.declare(connection, "work")
+            kit.declare(connection, "work", arguments={"x-queue-mode": "lazy"})
             kit.declare(connection, "later", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "work"})
         send(front, "order.new", orders, "amq.topic")
         front.fill("clicks", clicks[:10], STREAM)
@@ -154,7 +179,9 @@ def test_there_and_back():
         both.rabbit.api.put("/api/permissions/%2F/admin", EVERYTHING)   # Otherwise the dry run has only the statistics.
         assert "above --max-pause 1;" in both.migrate(*both.words, "--max-pause", "1", fails=True)
         assert "lead through HAProxy" in both.migrate(*both.words, "--amqp-url", f"amqp://127.0.0.1:{front.amqp_port}", fails=True)
-        assert "1000 messages move now" in run(dry_run) and "No cut-over" in run(abort)
+        plan = run(dry_run)
+        assert "1000 messages move now" in plan and "no effect in Warren: queue-mode of 'work'" in plan, plan
+        assert "No cut-over" in run(abort)
         both.assert_no_migration()
 
         send(front, "later", [b"due"], expiration=str(DELAY_S * 1000))

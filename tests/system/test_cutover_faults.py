@@ -15,7 +15,7 @@ import pytest
 import kit
 import shop
 from cutover_kit import site, stored_offset
-from migrate_kit import QUORUM, ROOT, STREAM, ready, send
+from migrate_kit import QUORUM, ROOT, ready, send
 
 sys.path.append(str(ROOT / "tests" / "bench"))
 import host
@@ -214,7 +214,7 @@ def interrupted_at(both, step, *words):
 def aborts(both, source, *words):
     for step in STEPS[:4]:
         interrupted_at(both, step, *words)
-        assert both.status()["step"] in STEPS and "cut-over is in progress" in both.migrate("start", *both.source, fails=True)
+        assert both.status()["step"] in STEPS and "cut-over is in progress" in both.migrate("finish", fails=True)
         assert "has all its messages" in both.migrate("cutover", "--abort", *both.source)
         both.assert_no_migration()
         assert both.product() == source.name
@@ -330,38 +330,6 @@ def test_other_courses(version):
             case(both)
             kit.wait_for("RabbitMQ's statistics are current", lambda: not any(
                 one.get("messages") for one in both.rabbit.api.get("/api/queues") if one["type"] != "stream"), CATCH_UP_S, 0.5)
-
-
-@pytest.mark.long
-@pytest.mark.limit(400)
-def test_finish_of_the_bridge():
-    """The bridge's finish awaits messages that are due soon and moves the others, or leaves a drain behind"""
-    with site() as both, concurrent.futures.ThreadPoolExecutor() as pool:
-        due = schedule(both.rabbit, 30)
-        both.migrate("start", *both.source)
-        finish = pool.submit(both.migrate, "finish", "--accept", "clients")
-        assert_punctual(both.warren, due)
-        assert "no message is left" in finish.result() and "--drain" not in finish.result()
-
-        send(both.rabbit, "reminders", [b"tomorrow"], expiration="86400000")
-        both.migrate("start", *both.source)
-        kit.wait_for("the status names the queue", lambda: [one["queue"] for one in both.status()["scheduled"]] == ["reminders"], 30, 2)
-        assert "finish --drain" in both.migrate("finish", "--accept", "clients", "--timeout", "60")
-        both.warren.take("reminders", 1)
-
-        both.rabbit.fill("log", [b"before"], STREAM)
-        both.migrate("start", *both.source)
-        with both.warren.connected() as subscriber:
-            own = subscriber.call(1, "queue.declare", queue="", exclusive=True).fields["queue"]
-            subscriber.call(1, "queue.bind", queue=own, exchange="amq.fanout")
-            both.rabbit.fill("idle", kit.numbered(3000))
-            both.rabbit.fill("log", [b"after"], STREAM)
-            due = schedule(both.rabbit, 45, "2")
-            assert "Keep RabbitMQ running" in both.migrate("finish", "--accept", "clients", "--drain")
-        assert kit.bodies_of(both.warren.take("idle", 3000)) == kit.numbered(3000)
-        assert both.warren.read("log", 2) == [b"before", b"after"] and not both.status()["can_stop_source"]
-        assert_punctual(both.warren, due)
-        both.await_the_end()
 
 
 def consume_plainly(side, name):

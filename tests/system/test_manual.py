@@ -15,7 +15,7 @@ def test_pages_are_in_order() -> None:
     """Links lead somewhere, the tables of keys are those of the program, prose is wrapped; every page with commands is run here"""
     assert check.faults(kit.binary()) == [], "faults; tests/manual/run --write mends most"
     folder = ROOT / "tests" / "system"
-    files = [*folder.glob("test_manual*.py"), folder / "test_cutover.py", folder / "test_migrate.py"]
+    files = [*folder.glob("test_manual*.py"), folder / "test_cutover.py"]
     tests = "".join(path.read_text(encoding="utf-8") for path in files)
     pages = [page for page in check.manual() if commands.script_of(page.read_text(encoding="utf-8"))]
     assert [page for page in pages if str(page.relative_to(ROOT)) not in tests] == [], "pages whose commands nobody runs"

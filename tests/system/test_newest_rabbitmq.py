@@ -47,9 +47,7 @@ def test_migration():
     """The default vhost of RabbitMQ 4.3 is migrated with its definitions and messages"""
     with pair("4.3") as both:
         fill_default_vhost(both.rabbit)
-        both.migrate("check", *both.source)
-        both.migrate("start", *both.source)
-        both.await_no_clients(both.rabbit)
+        both.migrate("cutover", *both.source, "--switch-command", "true")
         both.migrate("finish")
         both.assert_no_migration()
         assert_has_definitions(both.warren.api)

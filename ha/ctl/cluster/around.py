@@ -4,15 +4,18 @@ import os
 import pathlib
 import subprocess
 import sys
+import typing
 
 from ..cli.call import Call
 from ..cli.formatters import Message
 from ..cli.outcome import CONFIGURATION, DATA, USAGE, BadUsage, Failure
 from ..client import facts
 from ..commands import OWN, command
+from ..migrate.migrate_state import FINISH_BRIDGE, has_bridge
 from .cluster import members_of
 
 HA = pathlib.Path(__file__).resolve().parents[2]
+LAST_LEVEL_WITH_BRIDGE = 15     # the feature level of version 1.2
 MODES = ("balance", "warren")
 WILDCARDS = ("0.0.0.0", "::", "")
 AMQP_KINDS = {"amqp": 5672, "amqp/ssl": 5671}   # listeners' protocols, and where clients expect them
@@ -150,12 +153,17 @@ def restart_order(members, leader):
     return sorted(members, key=lambda member: (member["id"] == leader, member["id"]))
 
 
+def would_end_bridge(call: Call, members: list[dict[str, typing.Any]]) -> bool:
+    """Returns True if an upgrade of these members would stop a migration bridge. A node that is upgraded already can still go back."""
+    return any(0 < member.get("level", 0) <= LAST_LEVEL_WITH_BRIDGE for member in members) and has_bridge(call)
+
+
 @command("upgrade", "plan", "Prints the steps of a rolling upgrade, and any problems that block it", "Upgrade", OWN,
          words=(1, 1), check=lambda call: check_plan(call),
          examples=[("upgrade plan", "exits with 69 if a problem blocks the upgrade, such as a stopped node or an alarm")])
 def upgrade(call):
     members = members_of(call) or []
-    against = list(objections(call, members))
+    against = [*objections(call, members), *([FINISH_BRIDGE] if would_end_bridge(call, members) else [])]
     leader = call.api.get("/api/cluster/members").get("leader")
     order = restart_order(members, leader)
     lines = ["Before the upgrade:", "  rabbitmqctl export_definitions definitions.json",

@@ -12,14 +12,14 @@ from ..migrate.migrate_brokers import (MQTT_QUEUES, OWN_NAME, Broker, Item, Key,
 from ..migrate.migrate_check import keys_where
 from ..migrate.migrate_clients import describe, grouped
 from ..migrate.migrate_findings import CONFLICT, NOTE, Finding, about, risk
-from ..migrate.migrate_outages import SAFE_EXPIRY_MIN
 from ..migrate.migrate_state import Store
-from . import fence, topology
+from . import differences, fence, topology
 from .pair import clients_of, counts, lasting_queues, streams_among
 
 # The estimate uses the rates of a busy machine with two cores.
 FIXED_S, QUEUE_S, CLIENT_S = 2.0, 0.04, 0.005
 MESSAGES_PER_S, BYTES_PER_S = 5000, 20e6
+SAFE_EXPIRY_MIN = 10    # This outlasts a failover and a restart of a node.
 
 
 class Facts(typing.NamedTuple):
@@ -204,15 +204,16 @@ def make_plan(call: Call, source: Broker, target: Broker, state: Item) -> Plan:
         plugin_exchanges=set(map(key_of, migrate_scheduled.delayed_exchanges(source) if source is rabbit else []))))
     copied = {key: queue for key, queue in queues.items() if not is_temporary(queue)}
     is_importable = all(one.severity != CONFLICT for one in difference.findings)
-    limits = [] if not is_importable else _limits(copied, target_queues, target, difference.document)
-    return plan._replace(findings=[*difference.findings, *plan.findings, *limits])
+    limits = [] if not is_importable else _limits(copied, target_queues, rabbit, target, difference.document)
+    notes = differences.find(rabbit, target, copied, difference.document) if source is rabbit and call.option("dry-run") else []
+    return plan._replace(findings=[*difference.findings, *plan.findings, *limits, *notes])
 
 
-def _limits(queues: dict[Key, Item], there: dict[Key, Item], target: Broker, document: Item) -> list[Finding]:
+def _limits(queues: dict[Key, Item], there: dict[Key, Item], rabbit: Rabbit, target: Broker, document: Item) -> list[Finding]:
     """Warren can tell its limits before the import of `document`. RabbitMQ's are checked again once it has the queues."""
     if isinstance(target, Rabbit):
         return [] if document["policies"] else migrate_check.risks_of_limits(queues, there, target)
     new = {key_of(queue): queues[key_of(queue)] for queue in document["queues"]}
     future = migrate_limits.after_import(target, document, {**new, **{key: there[key] for key in there.keys() & queues.keys()}})
-    needed = sum((queue.get("message_bytes") or 0) + length_of(queue) * migrate_check.MESSAGE_OVERHEAD for queue in queues.values())
-    return [*migrate_check.risks_of_limits(queues, future, target), *migrate_check.disk_risks(needed, target)]
+    needed, unknown = migrate_check.disk_bytes(queues, rabbit)
+    return [*migrate_check.risks_of_limits(queues, future, target), *migrate_check.disk_risks(needed, target), *unknown]

@@ -3,7 +3,6 @@
 import math
 import secrets
 import sys
-import time
 import typing
 
 from ..cli.call import Call
@@ -12,9 +11,9 @@ from ..cli.outcome import DATA, PARTIAL, TEMPORARY, BadUsage, Failure
 from ..migrate import migrate_check, migrate_scheduled
 from ..migrate.migrate_brokers import OWN_NAME, Broker, Item, Rabbit, key_of, named
 from ..migrate.migrate_findings import CONFLICT, NAMES_SHOWN, RISK, Finding, risk
-from ..migrate.migrate_state import MAIN, Store
+from ..migrate.migrate_state import Store
 from . import checks, drain, fence, steps, switch
-from .journal import RECORD, Journal
+from .journal import Journal
 from .pair import Pair
 from .steps import Cutover
 
@@ -32,7 +31,6 @@ DETAILS = [("--haproxy", "cutover: HAProxy's runtime API, as a socket's path or 
            ("--dry-run", "cutover: list the conflicts, the risks and each queue's plan, and estimate the pause"),
            ("--abort", "cutover: before the switch, return the messages and reopen the source"),
            ("--back", "cutover: move from Warren to RabbitMQ")]
-OpenRabbit = typing.Callable[[Call, None], Rabbit]  # logs in with the URL and the administrator on the command line
 
 
 def check_usage(call: Call) -> None:
@@ -46,8 +44,6 @@ def check_usage(call: Call) -> None:
         raise BadUsage("--abort cannot be combined with --back or --dry-run")
     if not 0 <= call.option("max-pause", 0) < math.inf:
         raise BadUsage("--max-pause must be a number of seconds")
-    if call.option("follow"):
-        raise BadUsage("--follow is an option of migrate start")
 
 
 def _report(lines: list[str], findings: typing.Sequence[Finding] = (), rows: typing.Sequence[Item] = (), **data: typing.Any) -> Report:
@@ -75,10 +71,8 @@ def _require_switch(call: Call, settings: Item | None) -> None:
         raise BadUsage("the --switch-command is not stored; give it again")
 
 
-def cutover(call: Call, open_rabbit: OpenRabbit) -> Report:
-    """Begins, continues, aborts or reverses a cut-over."""
-    journal = Journal.find(call)
-    administrator = open_rabbit(call, None) if len(call.words) > 1 else None
+def cutover(call: Call, journal: Journal | None, administrator: Rabbit | None) -> Report:
+    """Begins, continues, aborts or reverses a cut-over. `administrator` has the login from the command line, if that has a URL."""
     if journal and administrator and administrator.cluster_id() != journal.state["cluster_id"]:
         raise Failure(f"a cut-over with another RabbitMQ, at {journal.state['url']}, is in progress; see warrenctl migrate status")
     if call.option("abort"):
@@ -101,14 +95,12 @@ def _begin(call: Call, switched: Journal | None, administrator: Rabbit | None) -
     is_back = call.option("back", bool(earlier.get("is_back")) and not administrator)
     reversed_vhosts = switched.all_vhosts() if switched and earlier["is_back"] != is_back else []
     source, target = (warren, rabbit) if is_back else (rabbit, warren)
-    if Store(call).read(MAIN):
-        raise Failure("a migration through the bridge is in progress; finish it or roll it back first")
     if reversed_vhosts and chosen and set(chosen) != set(reversed_vhosts):
         raise Failure("this reverses all vhosts of the cut-over in progress; leave out --vhost")
     rabbit.vhosts = None
     for vhost in sorted(set(chosen) - set(source.vhost_names())):
         raise Failure(f"{source.title} has no vhost '{vhost}'", DATA)
-    migrate_check.check_pair(rabbit, warren, [])
+    migrate_check.check_pair(rabbit, warren)
     unmoved = fence.unmoved_vhosts(source, target)
     rabbit.vhosts = warren.vhosts = reversed_vhosts or sorted(unmoved.intersection(chosen or unmoved))
     if not rabbit.vhosts:
@@ -189,20 +181,6 @@ def _abort(call: Call, journal: Journal, administrator: Rabbit | None) -> Report
 def _target_of(call: Call, journal: Journal, administrator: Rabbit | None) -> Broker:
     api = (administrator or Pair(call, journal).rabbit).api if journal.state["is_back"] else call.api
     return Broker("the target", api, journal.state["vhosts"])
-
-
-def take_over(call: Call, rabbit: Rabbit, login: str, findings: list[Finding]) -> Report:
-    """Ends a migration whose bridge has been removed: from now on, it is a cut-over at the step `drain`."""
-    journal = Journal(call, {"step": steps.DRAIN, "is_back": False, "vhosts": rabbit.vhost_names(), "is_whole": False, "login": login,
-                             "cluster_id": rabbit.cluster_id(), "lengths": {}, "overtakes": False, "reverses": False,
-                             "closed_at": time.time(), **_address_of(rabbit), **_chosen(call, {})})
-    pair = Pair(call, journal)
-    pair.create_users(None, needs_rabbitmq=True)
-    pair.grant()
-    unread = sorted(migrate_scheduled.unread_with_dead_letters(rabbit, rabbit.queues()))
-    journal.claim(lengths={drain.UNREAD: journal.write_items(drain.UNREAD, unread)})
-    journal.forget_facts(but=(f"{RECORD} ", "stream "))
-    return _run(pair, None, findings)
 
 
 def _run(pair: Pair, administrator: Rabbit | None, findings: typing.Sequence[Finding] = ()) -> Report:

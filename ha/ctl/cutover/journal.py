@@ -63,11 +63,10 @@ class Journal:
         records = self.store.listing() if length else {}
         return [item for at in range(0, length, LIST_PART) for item in records[f"{RECORD} {name} {at}"]["items"]][:length]
 
-    def forget_facts(self, but: tuple[str, ...] = ()) -> None:
-        """Deletes all records but the state, and those whose names begin with one of `but`."""
+    def forget_facts(self) -> None:
+        """Deletes all records but the state."""
         for name in self.store.listing().keys() - {RECORD}:
-            if not name.startswith(but):
-                self.store.delete(name, COMPONENT)
+            self.store.delete(name, COMPONENT)
 
     def all_vhosts(self) -> list[str]:
         """Includes those of an earlier cut-over that is still draining."""

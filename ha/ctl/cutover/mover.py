@@ -92,7 +92,7 @@ class Mover:
                 pair.store.delete(name, SHOVEL)
                 del self.started[key], self.left[key]
             elif statuses.get(name, {}).get("blocked_status") == "flow":
-                troubles.append(f"queue {named(key)}: {migrate_link.trouble_of(statuses[name], 'shovel')}")
+                troubles.append(f"queue {named(key)}: {migrate_link.trouble_of(statuses[name])}")
         waiting = sorted((key for key, count in self.left.items() if key not in self.started and count != DOWN), key=self.left.__getitem__)
         new = waiting[::-1][:QUEUES_AT_ONCE - len(self.started)]
         shovels.start(pair, MOVE, {key: {**shovels.definition(pair, self.source, key), "reconnect-delay": 0} for key in new})

@@ -9,9 +9,8 @@ from ..cli.formatters import FOR_MACHINES
 from ..cli.outcome import TEMPORARY, Failure, Refused
 from ..cli.progress import Progress
 from ..client.api import path_of
-from ..migrate.migrate_brokers import OWN_NAME, Broker, Item, Key, Rabbit, is_stream, is_temporary
+from ..migrate.migrate_brokers import OWN_NAME, Broker, Item, Key, Rabbit, is_stream, is_temporary, source_api
 from ..migrate.migrate_findings import NAMES_SHOWN
-from ..migrate.migrate_steps import source_api
 from ..topology.definitions import ALL_PERMISSIONS
 from .journal import Journal, Stopped
 

@@ -3,12 +3,12 @@
 import contextlib
 import os
 import pathlib
-import socket
 import ssl
 import sys
 import typing
 import urllib.parse
 
+from ..cli.call import Call
 from ..cli.outcome import Failure, Refused, TimedOut, Unreachable
 from ..client.api import Api, path_of, quote
 
@@ -16,9 +16,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))    
 import amqp  # noqa: E402
 
 OWN_NAME = "warren-migration"   # of the migration's vhost on Warren, and of its user and operator policy on RabbitMQ
-LINK_PREFIX = f"{OWN_NAME}."    # of the queues and exchanges that the link creates on both brokers
-HISTORY = f"{LINK_PREFIX}history"   # the queue with copies of what was recently published in Warren
-OUTBOX = f"{LINK_PREFIX}outbox"     # the queue with the messages for queues that Warren lacks
+LINK_PREFIX = f"{OWN_NAME}."    # of the objects that a migration creates in the migrated vhosts
 MQTT_QUEUES = "mqtt-subscription-"
 SERVER_NAME = "server_name_indication"  # a parameter of an AMQP URL
 PROBE_S = 5.0   # for RabbitMQ to accept a connection. At its limit, version 3.10 lets new connections wait.
@@ -49,22 +47,13 @@ def is_temporary(queue: Item) -> bool:
 
 
 def is_link_object(item: Item) -> bool:
-    """Returns True for a queue, an exchange, a binding or a policy of the migration link."""
+    """Returns True for a queue, an exchange, a binding or a policy of the migration itself."""
     return any(item.get(member, "").startswith(LINK_PREFIX) for member in ("name", "source", "destination"))
-
-
-def is_link_consumer(consumer: Item) -> bool:
-    return bool((consumer.get("consumer_tag") or "").startswith(OWN_NAME))
 
 
 def length_of(queue: Item) -> int:
     """Includes unacknowledged messages. RabbitMQ's figure can be several seconds old."""
     return int(queue.get("messages") or 0)
-
-
-def was_polled(queue: Item) -> bool:
-    """Returns True if a client has used basic.get on the queue."""
-    return any((queue.get("message_stats") or {}).get(name) for name in ("get", "get_no_ack", "get_empty"))
 
 
 def setting_of(queue: Item, key: str) -> typing.Any:
@@ -104,11 +93,6 @@ class Broker:
                 queue["arguments"].pop("x-expires", None)   # In Warren, only the session's own expiry applies.
         return queues
 
-    def link_queues(self) -> dict[Key, Item]:
-        """Leaves out the history, which has only copies."""
-        return {key_of(queue): queue for queue in self.listing("/api/queues?columns=name,vhost,type,messages")
-                if is_link_object(queue) and queue["name"] != HISTORY}
-
     def vhost_names(self) -> list[str]:
         return [vhost["name"] for vhost in self.api.get("/api/vhosts?columns=name") if self.covers(vhost["name"])]
 
@@ -116,15 +100,6 @@ class Broker:
         """RabbitMQ refuses this listing if it collects no statistics."""
         try:
             return [one for one in self.api.get("/api/consumers") if self.covers(one["queue"]["vhost"])]
-        except Refused as refused:
-            if refused.status != 400:
-                raise
-            return []
-
-    def statistics(self, path: str) -> list[Item]:
-        """Returns a listing that RabbitMQ refuses if it collects no statistics, or nothing."""
-        try:
-            return self.listing(path)
         except Refused as refused:
             if refused.status != 400:
                 raise
@@ -167,21 +142,22 @@ class SourceApi(Api):
             why = str(getattr(error, "why", error.text)).replace("--ca-file", "--source-ca-file")
             raise Failure(f"cannot reach RabbitMQ at {self.url}: {why}. Repeat the command when it is reachable") from None
         if status == 401:
-            advice = ("Run warrenctl migrate start URL or rollback URL with an administrator's login to create that user again"
+            advice = ("Run warrenctl migrate cutover URL with an administrator's login to create that user again"
                       if self.username == OWN_NAME else "Check --source-username and the password, and that the user is an administrator")
             raise Refused(status, f"RabbitMQ at {self.url} refused user '{self.username}'. {advice}", method, path)
         return status, answer
 
 
+def source_api(call: Call, url: str, username: str, password: str) -> SourceApi:
+    return SourceApi(url, username, password, call.timeout, call.option("source-ca-file"), not call.option("source-insecure"))
+
+
 class Rabbit(Broker):
-    """The broker that is migrated from. `addresses` are AMQP URLs without a login or a vhost.
+    """The broker that is migrated from. `addresses` are AMQP URLs without a login or a vhost."""
 
-    Warren's nodes reach its management API at `management_url`, or else where this command does."""
-
-    def __init__(self, api: Api, vhosts: list[str] | None, addresses: list[str], stream_port: int | None,
-                 management_url: str | None = None) -> None:
+    def __init__(self, api: Api, vhosts: list[str] | None, addresses: list[str], stream_port: int | None) -> None:
         super().__init__("RabbitMQ", api, vhosts)
-        self.addresses, self.stream_port, self.management_url = addresses, stream_port, management_url
+        self.addresses, self.stream_port = addresses, stream_port
         self.policies_seen: tuple[typing.Any, float] = None, 0.0    # its policies, and since when they are known to be unchanged
 
     def connections(self) -> list[Item]:
@@ -189,27 +165,12 @@ class Rabbit(Broker):
         current = self.listing("/api/connections?disable_stats=true")
         return list({one["name"]: one for one in (*current, *super().connections())}.values())
 
-    def has_applications(self) -> bool:
-        """Returns True if a client is connected at this moment, apart from shovels and federation links."""
-        def is_link(client: Item) -> bool:
-            name = (client.get("client_properties") or {}).get("connection_name") or ""
-            return str(name).startswith(("Shovel ", "Federation link")) or str(client.get("protocol")).startswith("Direct")
-
-        current = {one["name"] for one in self.listing("/api/connections?disable_stats=true")}
-        return any(client["name"] in current and not is_link(client) for client in self.clients())
-
     def outage(self) -> Outage | None:
         nodes = self.api.get("/api/nodes?columns=name,running,partitions")
         states = {state for vhost in self.api.get("/api/vhosts?columns=name,cluster_state") if self.covers(vhost["name"])
                   for state in (vhost.get("cluster_state") or {}).values()}
         is_partition = any(node.get("partitions") for node in nodes)
         return Outage(is_partition) if is_partition or states - {"running"} or not all(node.get("running") for node in nodes) else None
-
-    def has_redundancy(self) -> bool:
-        """Returns True if a quorum queue can survive the outage of a node. RabbitMQ 3.10 can have quorum queues disabled, and then
-        closes the connection that declares one."""
-        return len(self.api.get("/api/nodes?columns=name")) >= 3 and \
-            all(flag["state"] == "enabled" for flag in self.api.find("/api/feature-flags") or [] if flag["name"] == "quorum_queue")
 
     def find_ports(self) -> None:
         """Fills in the ports that the user has not given. They use TLS if the management API does, and RabbitMQ offers it."""
@@ -253,12 +214,8 @@ class Rabbit(Broker):
         return next((name for name in names if name and name != "disable"), host)
 
     def uris(self, vhost: str) -> list[str]:
-        """For a link or a shovel. They contain the password."""
+        """For a shovel. They contain the password."""
         return [self._with_login(address, f"/{quote(vhost)}") for address in self.addresses]
-
-    def management_uri(self) -> str:
-        """For a link. It contains the password."""
-        return self._with_login(self.management_url or self.api.url, "")
 
     def _with_login(self, address: str, path: str) -> str:
         url, login = urllib.parse.urlsplit(address), f"{quote(self.api.username)}:{quote(self.api.password)}"
@@ -276,22 +233,6 @@ class Rabbit(Broker):
         host, port = _host_and_port(address)
         return amqp.Connection(host, port, self.api.username, self.api.password, vhost, name="warrenctl migrate", timeout=timeout,
                                tls=self.tls(), server_name=self.server_name(host))
-
-    def has_room_for(self, connections: int) -> bool:
-        """Tries it on the first node that answers, because no API tells connection_max. Sockets count before they log in."""
-        for address in self.addresses:
-            with contextlib.ExitStack() as sockets:
-                opened = 0
-                try:
-                    for opened in range(connections - 1):
-                        sockets.enter_context(socket.create_connection(_host_and_port(address), PROBE_S))
-                    self._connect_to(address, OWN_NAME, PROBE_S).close()
-                except amqp.LOSSES as error:
-                    if not opened:
-                        continue
-                    return getattr(error, "code", 0) == NOT_ALLOWED and "connection limit" not in str(error)
-                break
-        return True
 
     def _unreachable(self, error: Exception) -> Failure:
         advice = ("The certificate files that --amqp-url names must be readable on this machine too" if isinstance(error, ssl.SSLError)

@@ -10,16 +10,6 @@ OWN_GLOBAL_PARAMETERS = ("cluster_name", "cluster_tags", "internal_cluster_id", 
 VERSION_KEYS = ("rabbit_version", "rabbitmq_version")   # They decide the defaults of imported quorum queues.
 
 
-class Snapshot:
-    """A broker's definitions at one moment: the `whole` export, the `document` to copy, and the shovels and upstreams in `links`."""
-
-    def __init__(self, broker: Broker, list_queues: typing.Callable[[Broker], dict[Key, Item]]) -> None:
-        self.broker, before = broker, broker.outage()
-        self.queues, self.whole = list_queues(broker), broker.definitions()
-        self.outage = max(filter(None, (before, broker.outage())), default=None)
-        self.document, self.links = select(broker, self.whole, self.queues)
-
-
 def select(source: Broker, whole: Item, queues: dict[Key, Item]) -> tuple[Item, list[Item]]:
     """Returns the definitions to copy, and apart from them the shovels and upstreams, which must not run on both brokers."""
     chosen: Item = {kind: [entry for entry in whole.get(kind) or [] if source.covers(entry.get("vhost")) and entry.get("user") != OWN_NAME]

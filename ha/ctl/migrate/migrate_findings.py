@@ -1,6 +1,5 @@
 """The conflicts, risks and notes that the steps of a migration report."""
 
-import hashlib
 import typing
 
 from ..cli.outcome import Failure
@@ -8,8 +7,7 @@ from ..cli.outcome import Failure
 NAMES_SHOWN = 10            # in one line of text; JSON has all of them
 CONFLICT, RISK, NOTE = "conflict", "risk", "note"   # A conflict stops the migration, and so does a risk that is not accepted.
 # the values of --accept
-RISK_KINDS = ("limits", "redelivery", "unsupported", "capacity", "outage", "access", "clients", "links", "leftovers", "changes", "offsets",
-              "schedule", "shortfall")
+RISK_KINDS = ("limits", "redelivery", "unsupported", "capacity", "access", "clients", "leftovers", "offsets", "schedule", "shortfall")
 
 
 class Finding(typing.NamedTuple):
@@ -17,11 +15,6 @@ class Finding(typing.NamedTuple):
     text: str
     names: list[str] = []
     kind: str | None = None     # one of RISK_KINDS
-
-    def fingerprints(self) -> set[str]:
-        """Returns one for each name, so that an accepted risk stays accepted when it concerns fewer queues."""
-        text = self.text.replace("the link reconnects", "a shovel reconnects")  # Version 1.0 has stored fingerprints of these words.
-        return {hashlib.sha256(repr((text, name)).encode()).hexdigest()[:16] for name in self.names or [""]}
 
     def line(self) -> str:
         more = f" and {len(self.names) - NAMES_SHOWN} more" if len(self.names) > NAMES_SHOWN else ""

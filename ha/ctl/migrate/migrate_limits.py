@@ -67,17 +67,6 @@ def _is_outdated(queue: Item, direct: Item, policies: dict[tuple[str, str, str],
         any(all(one.get(key) != value for one in named) for key, value in reported.items())
 
 
-def await_statistics(rabbit: Rabbit, keys: set[Key], least_consumers: int) -> set[Key]:
-    """Waits until the statistics of quorum queues have the same consumer count as AMQP. Returns the queues where they never do."""
-    deadline = time.monotonic() + STATISTICS_TIMEOUT_S
-    while keys and time.monotonic() < deadline:
-        time.sleep(1)
-        queues, counts = rabbit.queues(), rabbit.count(keys)
-        keys = {key for key in keys & queues.keys() if key not in counts or queues[key].get("messages_dlx") is None or
-                counts[key][1] < least_consumers or counts[key][1] != queues[key].get("consumers")}
-    return keys
-
-
 def after_import(warren: Broker, document: Item, queues: dict[Key, Item]) -> dict[Key, Item]:
     """Returns `queues` with the policies that a dry run of `document` gives them. Each must be in Warren or in `document`."""
     new, result = {key_of(queue): queue for queue in document["queues"]}, {}
@@ -109,7 +98,7 @@ def stricter_settings(old: Item, new: Item) -> list[str]:
 
 
 def gains_default_limit(old: Item, new: Item) -> bool:
-    """Returns True if nobody has set a delivery limit, and a rollback brings RabbitMQ 4's default. The move itself uses none of it."""
+    """Returns True if nobody has set a delivery limit, and the way back brings RabbitMQ 4's default. The move itself uses none of it."""
     return bool(new.get("is_on_rabbitmq")) and _is_quorum_of_4(new) and not _is_quorum_of_4(old) and \
         all(setting_of(queue, "delivery-limit") is None for queue in (old, new))
 
@@ -157,7 +146,7 @@ def _retention(stream: Item, key: str) -> list[float]:
 # --- RabbitMQ's delivery limit ---
 
 def loses_returned_messages(queue: Item) -> bool:
-    """RabbitMQ counts a delivery for each message in flight when the link loses its connection, and it can be a message's last."""
+    """RabbitMQ counts a delivery for each message in flight when a shovel loses its connection, and it can be a message's last."""
     return queue.get("type") == "quorum" and limit_of(queue, "delivery-limit") < math.inf and not _keeps_dead_letters(queue)
 
 

@@ -65,7 +65,7 @@ class StreamCopy:
 
     def run(self, rabbit: Rabbit) -> None:
         """Returns when the copy has reached the end of the stream."""
-        self.state.pop("returns_from", None)        # A rollback that has returned nothing was reversed.
+        self.state.pop("returns_from", None)        # A way back that has returned nothing was reversed.
         self.state.pop("returns_all", None)
         if self._stored() < self.state["copied"]:   # Warren's stream was declared again.
             self.state.update(anchor=None, exact=0)
@@ -97,12 +97,8 @@ class StreamCopy:
         elsewhere = max(known["writers"].get(OWN_NAME, 0), known["offsets"].get(OWN_NAME, -1) + 1)
         return int(max(min((listed.get("next_offset") or 0) - elsewhere, listed.get("messages") or 0), 0))
 
-    def adopt(self) -> None:
-        """Records a stream that began in Warren, so that its messages there are no obstacle to copying RabbitMQ's."""
-        self._save()
-
     def mark_copied(self) -> None:
-        """Stores the offset of the last message that RabbitMQ certainly has. A rollback returns the messages after it."""
+        """Stores the offset of the last message that RabbitMQ certainly has. The way back returns the messages after it."""
         if self.state.get("returns_all"):
             return
         copied = self._stored()
@@ -110,7 +106,7 @@ class StreamCopy:
         self._store_offsets({OWN_NAME: exact - 1})
 
     def prepare_return(self, is_lacking: bool) -> None:
-        """Chooses where a rollback begins: at the first message if RabbitMQ lacks the stream. No shovel may be reading it then."""
+        """Chooses where the way back begins: at the first message if RabbitMQ lacks the stream. No shovel may be reading it then."""
         if is_lacking:
             self.state.update(returns_all=True, returns_from=0)
             self._save()
@@ -120,27 +116,12 @@ class StreamCopy:
             self.state["returns_from"] = tracking(self.api, self.key)["offsets"][OWN_NAME] + 1
             self._save()
 
-    def has_returns(self) -> bool:
-        """Returns True if the rollback in progress returns messages, which a later copy could not tell from RabbitMQ's own."""
-        return "returns_from" in self.state and self._next_offset() > int(self.state["returns_from"])
-
     def has_skipped_batches(self) -> bool:
-        """Returns True if the part that a rollback returns has compressed sub-batches."""
+        """Returns True if the part that the way back returns has compressed sub-batches."""
         part = {"next": self.state.get("returns_from", 0), "compressed": 0}
         while part["next"] is not None and not part["compressed"]:
             part = examine(self.api, self.key, part["next"])
         return bool(part["compressed"])
-
-    def may_lack_history(self, rabbit: Rabbit) -> bool:
-        """Returns True unless RabbitMQ's stream still begins as early as the copied messages that a rollback does not return."""
-        queue = self.api.get(path_of("queues", *self.key))
-        if not self._stored() or queue["first_offset"] >= self.state.get("returns_from", 0):
-            return False
-        try:
-            with reading(rabbit, self.key) as reader:
-                return not [chunk for chunk in reader.chunks(None, 1) if chunk.timestamp_ms <= (queue["first_timestamp"] or 0)]
-        except Failure:
-            return True
 
     def _put_offset(self, name: str, offset: int) -> None:
         self.api.put(path_of("stream", *self.key, "tracking", "offsets", name), {"offset": max(offset, -1), "create": True})

@@ -96,6 +96,14 @@ refuse_old_node() {
         "deployment files of 1.0, or stop all nodes and run 'up' to upgrade them together; see docs/operate/upgrade.md"
 }
 
+# The new version has no bridge, and its package would replace the warrenctl that can finish one.
+refuse_bridge() {
+    case $(installed_version) in 1.[012].*) runs || return 0 ;; *) return 0 ;; esac
+    warrenctl --quiet list_parameters -p warren-migration 2>/dev/null | grep -Eq '^(migration-link|migration\smain)\s' || return 0
+    fail "a migration through the two-way bridge is in progress. It holds confirmed messages, and the new version has no bridge;" \
+        "finish it first, with migrate finish or migrate rollback of the warrenctl of Warren 1.2.0, which is still installed"
+}
+
 # install VERSION PACKAGE: a file on this server, or a name that apt knows (then VERSION is "apt").
 install_package() {
     refuse_old_node
@@ -111,6 +119,7 @@ install_package() {
     if [ -n "$have" ] && dpkg --compare-versions "$want" lt "$have"; then
         fail "warren $have is installed, which is newer than $want; downgrades are not supported"
     fi
+    refuse_bridge
     if change "install warren $want${have:+ (replaces $have)}"; then
         apt_install "$2"
     fi
