@@ -27,7 +27,6 @@
 #include "node/http/stats/exchange_stats.h"
 #include "node/http/stats/flows.h"
 #include "node/http/stats/history.h"
-#include "node/http/stats/legacy_stats.h"
 #include "node/http/stats/memory_survey.h"
 #include "node/http/stats/peer_history.h"
 #include "node/http/stats/stream_reads.h"
@@ -70,7 +69,6 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "sessions")) return sessions_here(h, rest);
     if (slice_is(word, "node")) return node_here(h, &view);
     if (slice_is(word, "memory")) return memory_survey_of_question(h, rest);
-    if (slice_is(word, "exchanges")) return legacy_stats_exchanges(h, &view);
     if (slice_is(word, "reset attempts")) {
         if (slice_is(rest, node_settings(h->params.node)->name)) node_attempts_reset(h);
         return json_true();
@@ -133,11 +131,9 @@ json_t *question_answer(struct http *h, struct slice question)
         json_decref(asked);
         return answer;
     }
-    if (slice_is(word, "log readers")) return legacy_stats_stream_readers(h);
     if (slice_is(word, "log ends")) return log_ends_here(h, rest);
     if (slice_is(word, "log names")) return log_names_here(h, rest);
     if (slice_is(word, "log offset")) return log_offset_set_here(h, rest);
-    if (slice_is(word, "stream reads")) return legacy_stats_stream_reads(h, &view);
     if (slice_is(word, "fork marks")) return fork_marks_here(h);
     if (slice_is(word, "restart")) {
         struct slice kind = next_line(&rest), vhost = next_line(&rest), name = next_line(&rest);

@@ -14,12 +14,6 @@ static void put_proof(struct buf *out, const struct link_handshake *h, struct sl
     buf_put(out, proof, sizeof proof);
 }
 
-static bool accepts_two_proofs(struct slice hello)
-{
-    struct link_hello peer;
-    return !link_hello_decode(hello, &peer) && peer.level >= LINK_LEVEL_OF_TWO_PROOFS;
-}
-
 void link_secrets_prove(struct buf *out, const struct link_handshake *h, enum link_secret accepted)
 {
     if (!h->is_dialler) {
@@ -27,8 +21,7 @@ void link_secrets_prove(struct buf *out, const struct link_handshake *h, enum li
         put_proof(out, h, accepted == LINK_SECRET_OLD ? h->old_secret : h->secret);
         return;
     }
-    /* An earlier version cannot take part in a rotation, so it still has the old secret. */
-    if (!h->old_secret.size || accepts_two_proofs(h->peer_hello)) put_proof(out, h, h->secret);
+    put_proof(out, h, h->secret);
     if (h->old_secret.size) put_proof(out, h, h->old_secret);
 }
 

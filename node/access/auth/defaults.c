@@ -5,7 +5,6 @@
 
 #include "base/mem.h"
 #include "node/access/auth/scram.h"
-#include "router/members.h"
 #include "router/pattern.h"
 #include "router/setting_table.h"
 #include "router/vhost_quota.h"
@@ -299,17 +298,8 @@ static void put_limits(const struct auth_defaults *d, struct slice vhost, struct
     }
 }
 
-static void put_user(const struct item *item, bool stores_scram, struct buf *items)
-{
-    json_t *value = json_deep_copy(item->value);
-    if (!stores_scram) json_object_del(value, SCRAM_MEMBER);
-    put(items, REGISTRY_USER, (struct slice){0}, slice_str(item->name), value);
-    json_decref(value);
-}
-
 /* Without a topology, there are no users yet. */
-static void put_all(const struct auth_defaults *d, const struct topology *t, bool stores_scram, struct slice vhost,
-                    struct buf *items)
+static void put_all(const struct auth_defaults *d, const struct topology *t, struct slice vhost, struct buf *items)
 {
     struct slice none = {0};
     if (!d) return;
@@ -322,24 +312,24 @@ static void put_all(const struct auth_defaults *d, const struct topology *t, boo
         const struct item *item = &d->items[USERS][i];
         struct slice name = slice_str(item->name);
         if (!is_for(item, vhost)) continue;
-        if (!t || !registry_find(t, REGISTRY_USER, none, name, none)) put_user(item, stores_scram, items);
+        if (!t || !registry_find(t, REGISTRY_USER, none, name, none)) put(items, REGISTRY_USER, none, name, item->value);
         put(items, REGISTRY_PERMISSION, vhost, name, item->permission);
     }
 }
 
 void auth_defaults_put(const struct auth_defaults *d, const struct topology *t, struct slice vhost, struct buf *items)
 {
-    put_all(d, t, topology_level(t) >= LEVEL_OF_VERSION_1_1, vhost, items);
+    put_all(d, t, vhost, items);
 }
 
 void auth_defaults_put_first(const struct auth_seed *seed, struct buf *items)
 {
-    put_all(seed->defaults, NULL, seed->stores_scram, slice_str(seed->vhost), items);
+    put_all(seed->defaults, NULL, slice_str(seed->vhost), items);
 }
 
 void auth_defaults_attach_scram(const struct auth_seed *seed, json_t *user)
 {
-    if (!seed->stores_scram || !seed->defaults || !*seed->password) return;
+    if (!seed->defaults || !*seed->password) return;
     json_t *scram = scram_derive(slice_str(seed->password), slice_of(seed->defaults->first_salt, SCRAM_SALT_SIZE));
     scram_attach(user, scram);
     json_decref(scram);

@@ -344,7 +344,7 @@ static void decide(struct answer *a)
             a->reply.roster.of[former].address);
     else if (!control_is_here(a->b) || !role_fits(a, former)) return;
     else if (is_late_founder(a, former)) answer_late_founder(a, former);
-    else if (topology_level(a->t) < LEVEL_BEFORE_VERSION_1)
+    else if (!topology_level_is_supported(a->t))
         say(a, ADMISSION_WAIT, "feature level negotiation is in progress; start or remove the members that are down");
     else admit(a, former);
 }

@@ -41,7 +41,7 @@ void custody_report_tick(struct broker *b, uint32_t group, struct custody_report
         broker_announce_forwarding(b, group, &report->announce_ms);
     /* A group that was given up can return with messages, and is then protected again. */
     bool counts_as_empty = !custody_holds_messages(t, group);
-    if (report->is_sent || topology_level(t) < LEVEL_OF_VERSION_1) return;
+    if (report->is_sent || !custody_is_recorded(t)) return;
     group_status(host_group(host), &status);
     uint64_t recorded = custody_nodes(t, group);
     uint64_t members = group_status_nodes(&status, false) & (recorded | ~b->witnesses);

@@ -37,7 +37,7 @@ void lives_begin_term(struct broker *b)
 {
     const struct topology *t = b->params.topology;
     bool has_peers = topology_member_count(t) > 1;
-    if (control_is_here(b) && !broker_topology_is_caught_up(b) && has_peers && topology_level(t) >= LEVEL_OF_VERSION_1_2) {
+    if (control_is_here(b) && !broker_topology_is_caught_up(b) && has_peers && topology_level_is_supported(t)) {
         uint64_t history = ancestry_id_at(group_ancestry(host_group(b->hosts[0])), UINT64_MAX);
         struct topology_command skip = skipped_ids_command(history, 0);
         control_propose(b, &skip);

@@ -85,11 +85,7 @@ void moves_note(struct broker *b, uint32_t group, bool is_open)
     struct move *move = &control_moves(b)->groups[group];
     const struct report *r = &control_reports(b)[group];
     uint64_t nodes = placed_nodes(topology_placed(b->params.topology, group));
-    /* Older versions report no progress, so only a move to a node that is down counts as stalled. */
-    bool may_progress_unseen =
-        topology_level(b->params.topology) < LEVEL_OF_VERSION_1_2 && !(nodes & ~control_connected_nodes(b));
-    if (!move->is_open || nodes != move->nodes || r->configuration != move->configuration || !report_is_fresh(b, r) ||
-        may_progress_unseen)
+    if (!move->is_open || nodes != move->nodes || r->configuration != move->configuration || !report_is_fresh(b, r))
         move->progress_ms = b->now_ms;
     if (nodes != move->nodes) memset(move->copies, 0, sizeof move->copies);
     if (move->is_open && !is_open) move->reason = PLAN_NO_CHANGE;
@@ -142,7 +138,7 @@ static void add_figures(struct broker *b, struct placement_plan *plan)
 /* After a start of the whole cluster, the sizes are known within a second, and steady rates later. */
 static bool has_figures_for(const struct broker *b, const struct placement_plan *plan, enum plan_reason reason)
 {
-    if (reason < PLAN_ZONE || topology_level(b->params.topology) < LEVEL_OF_VERSION_1_2) return true;
+    if (reason < PLAN_ZONE) return true;
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
         if (plan->eligible[node] && plan->here[node] && !plan->cores[node]) return false;
     for (uint32_t group = 1; group < plan->group_count; group++) {

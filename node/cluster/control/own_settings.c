@@ -42,7 +42,7 @@ void own_settings_tick(struct broker *b, struct own_settings *state)
     const struct topology *t = b->params.topology;
     const struct membership_params *own = b->params.membership;
     uint8_t node = b->params.node;
-    if (state->is_sent || state->checked_index == topology_index(t) || topology_level(t) < LEVEL_OF_VERSION_1) return;
+    if (state->is_sent || state->checked_index == topology_index(t) || !topology_level_is_supported(t)) return;
     if (!broker_topology_is_caught_up(b) || broker_is_witness(b, node) || !member_is_current(topology_member(t, node)))
         return;
     uint64_t differences = hash_differences(b);

@@ -128,8 +128,7 @@ static void take_history(struct broker *b, const struct mail *m)
 
 void usage_send(struct broker *b, const struct membership_params *params)
 {
-    if (!b->leaders[0].node || topology_level(b->params.topology) < LEVEL_OF_VERSION_1_2) return;
-    if (broker_is_witness(b, b->params.node)) return;
+    if (!b->leaders[0].node || broker_is_witness(b, b->params.node)) return;
     if (!b->params.shard) send_node(b, params);
     if (!b->params.shard && control_is_here(b)) send_history(b);
     for (uint32_t group = 1; group < b->params.group_count; group++) {

@@ -24,7 +24,7 @@ static bool has_lasting_majority(struct broker *b, struct group *group, uint64_t
 static bool announce(struct broker *b, uint32_t group, struct voter_change *change)
 {
     const struct topology *t = b->params.topology;
-    if (topology_level(t) < LEVEL_OF_VERSION_1) return true;
+    if (!custody_is_recorded(t)) return true;
     if (change->is_sent) return custody_of(t, group).voter_change == change->proof.index;
     struct topology_command command = custody_voter_change_command(t, group, change->proof.index);
     change->is_sent = true;

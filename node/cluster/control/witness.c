@@ -7,7 +7,7 @@
 void witness_record(struct broker *b)
 {
     const struct topology *t = b->params.topology;
-    if (topology_level(t) < LEVEL_BEFORE_VERSION_1) return;
+    if (!topology_level_is_supported(t)) return;
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         const struct member *m = topology_member(t, node);
         if (!broker_is_witness(b, node) || m->witness || !member_is_current(m)) continue;

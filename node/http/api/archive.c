@@ -30,15 +30,15 @@ enum { RETENTION_MIN_MS = 1000, RETENTION_DEFAULT_MS = 7 * 24 * 3600 * 1000 };
 
 static const struct {
     const char *name;
-    bool is_path, is_secret, needs_version_1_1;
+    bool is_path, is_secret;
 } members[] = {
     {"url"},
     {"endpoint"},
     {"region"},
     {"profile"},
-    {"addressing_style", .needs_version_1_1 = true},
-    {"sse", .needs_version_1_1 = true},
-    {"sse_kms_key_id", .needs_version_1_1 = true},
+    {"addressing_style"},
+    {"sse"},
+    {"sse_kms_key_id"},
     {"key_file", .is_path = true},
     {"credentials_file", .is_path = true},
     {"ca_file", .is_path = true},
@@ -242,23 +242,12 @@ static void compose(struct shard *s, void *arg)
     p->text = archive_config_text(t, p->destination, p->retention_ms ? p->retention_ms : previous_retention_ms(t), 0);
 }
 
-/* An older node would ignore these settings when it becomes the writer. */
-static bool needs_version_1_1(const json_t *destination)
-{
-    for (size_t i = 0; i < sizeof members / sizeof *members; i++)
-        if (members[i].needs_version_1_1 && json_object_get(destination, members[i].name)) return true;
-    return objects_use_role(destination);
-}
-
 static void configure(struct request *r, struct proposal p, struct answer *a)
 {
     struct http *h = r->http;
     const char *refusal = site_refusal(h);
     struct err err;
     if (node_settings(h->params.node)->witness) refusal = "a witness writes no archive; use another node";
-    if (p.destination && needs_version_1_1(p.destination) && cluster_level(h) < LEVEL_OF_VERSION_1_1)
-        refusal = "IAM roles, addressing styles and server-side encryption require feature level 14; upgrade all nodes "
-                  "first";
     if (!refusal && p.destination &&
         (check_nodes(h, p.destination, &err) || objects_seal_credentials(p.destination, &err))) {
         answer_bad(a, "%s", err.text);
@@ -300,8 +289,6 @@ void api_archive_rebase(struct request *r, struct answer *a)
 {
     const char *refusal = site_refusal(r->http);
     char *text = NULL;
-    if (cluster_level(r->http) < LEVEL_OF_VERSION_1_1)
-        refusal = "a base copy on request requires feature level 14; upgrade all nodes first";
     if (!refusal) shard_call_any(node_shard(r->http->params.node, 0), compose_new_base, (void *)&text);
     if (!text) {
         answer_error(a, 409, "conflict",

@@ -208,5 +208,5 @@ void api_placement_get(struct request *r, struct answer *a)
     if (report) answer_json(a, report);
     else
         answer_error(a, 503, "service_unavailable",
-                     "the leader of the meta group does not reply, or runs a version before 1.2; try again later");
+                     "the leader of the meta group does not reply; try again later");
 }

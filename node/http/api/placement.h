@@ -8,7 +8,7 @@
 /* GET /api/cluster/placement */
 request_handler api_placement_get;
 
-/* Returns a new object, or NULL if the meta group's leader does not reply or runs an older version. Blocks while that node is
+/* Returns a new object, or NULL if the meta group's leader does not reply. Blocks while that node is
  * asked. The figures are those of node/cluster/control/usage.h, and null where they are not known.
  *
  *     "groups": [{"group", "leader", "placement", "queues", "bytes", "write_rate"}]   the queue groups

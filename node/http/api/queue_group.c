@@ -22,19 +22,6 @@ enum {
     REBALANCE_MOVES_MAX = 64, /* in one request */
 };
 
-static void check_level(struct shard *shard, void *can_move)
-{
-    *(bool *)can_move = topology_level(broker_topology(shard_broker(shard))) >= LEVEL_OF_VERSION_1_2;
-}
-
-/* An older node knows neither the request for its traffic nor the topology's command, which would make it exit. */
-static bool all_nodes_can_move(struct http *h)
-{
-    bool can_move;
-    shard_call_any(node_shard(h->params.node, 0), check_level, &can_move);
-    return can_move;
-}
-
 /* --- One move --- */
 
 struct watch {
@@ -70,10 +57,6 @@ void api_queue_group(struct request *r, struct answer *a)
     unsigned polls = WAIT_POLLS;
     if (!queue_answer(r, a)) return;
     if (json_object_get(r->body, "group") && !body_number(r, "group", 1, UINT32_MAX, &target, a)) return;
-    if (!all_nodes_can_move(r->http)) {
-        answer_error(a, 409, "conflict", "moving a queue requires version 1.2; upgrade all nodes first");
-        return;
-    }
     shard_call_any(node_shard(r->http->params.node, 0), look_at_queue, &w);
     struct watch before = w;
     if (!move_queue(r->http, &w, (uint32_t)target, &polls, &result) && result.reply_code != 404) {
@@ -219,7 +202,6 @@ static void plan_moves(struct shard *shard, void *survey)
 static json_t *plan(struct http *h)
 {
     struct survey s = {.group_count = node_settings(h->params.node)->placement.group_count, .moves = json_array()};
-    if (!all_nodes_can_move(h)) return s.moves;
     measure(h, &s);
     shard_call_any(node_shard(h->params.node, 0), plan_moves, &s);
     mem_free(s.queues);

@@ -168,7 +168,6 @@ json_t *user_value(struct http *h, struct slice name, const json_t *body)
              !hashed_here && json_is_string(algorithm) ? json_string(json_string_value(algorithm))
                                                        : json_string(rules_of(h)->hashing));
     json_put(value, "tags", tags_of(body));
-    if (cluster_level(h) < LEVEL_OF_VERSION_1_1) return value;
     if (hashed_here) derive_scram(value, slice_json(password));
     else keep_scram(h, name, body, value);
     return value;

@@ -82,13 +82,6 @@ static void declare_in_rehearsal(struct rehearsal *r, struct slice vhost, const 
     buf_close(&arguments);
 }
 
-static void warn_of_order(const struct import_subject *s, struct slice vhost, const char *reason)
-{
-    logger_printf(node_settings(s->http->params.node)->logger, LOG_WARN, -1,
-                  "definitions unsafe_order vhost=\"%.*s\" reason=\"%s, so messages can meet the wrong limits\"",
-                  SLICE_ARG(vhost), reason);
-}
-
 /* Checks that the `queues` may get messages before the new policies apply. */
 static bool plan_binding_first(struct import_steps *steps, const struct import_subject *s, const json_t *queues,
                                struct buf *reason)
@@ -186,20 +179,11 @@ static bool plan_large_file(struct import_steps *steps, const struct import_subj
 
 /* --- The decision --- */
 
-/* This happens only beside a node of version 1.0, whose programs rely on such imports. */
-static void warn_of_split_policies(const struct import_subject *s)
-{
-    struct slice vhost;
-    if (policy_batch_splits_limits(s->policies, s->http, &vhost))
-        warn_of_order(s, vhost, "an import changes more policies than version 1.0 can change in one step");
-}
-
 bool import_steps_plan(struct import_steps *steps, const struct import_subject *s, struct buf *reason)
 {
     size_t objects =
         json_array_size(json_object_get(s->file, "queues")) + json_array_size(json_object_get(s->file, "bindings"));
     *steps = (struct import_steps){0};
-    warn_of_split_policies(s);
     if (objects <= IMPORT_STEP_MAX || !s->policies->count) return true;
     /* An outdated topology could hide a limit. Without a majority, the import itself will report the timeout. */
     if (!node_confirm_topology(s->http->params.node)) return true;

@@ -7,7 +7,6 @@
 #include "node/http/definitions/rehearsal.h"
 #include "node/http/state/shards.h"
 #include "router/json.h"
-#include "router/members.h"
 #include "router/queue_arguments.h"
 
 void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *value)
@@ -117,32 +116,6 @@ static bool has_messages_at_risk(const struct policy_batch *b, struct http *h, s
                             has_stored_limits(h, REGISTRY_OPERATOR_POLICY, vhost));
 }
 
-/* Checks the vhost of the update at `first`, unless an earlier update has the same vhost. */
-static bool splits_limits_of_vhost(const struct policy_batch *b, struct http *h, size_t first)
-{
-    struct slice vhost = b->updates[first].name.vhost;
-    size_t changed = 0;
-    for (size_t i = 0; i < b->count; i++) {
-        const struct item_update *u = &b->updates[i];
-        if (!slice_equal(u->name.vhost, vhost)) continue;
-        if (i < first) return false;
-        json_t *stored = item_get(h, u->name);
-        changed += !json_equal(stored, u->value);
-        json_decref(stored);
-    }
-    return changed > POLICY_LEGACY_STEP_MAX && has_messages_at_risk(b, h, vhost);
-}
-
-bool policy_batch_splits_limits(const struct policy_batch *b, struct http *h, struct slice *vhost)
-{
-    if (b->count <= POLICY_LEGACY_STEP_MAX || cluster_level(h) >= LEVEL_OF_VERSION_1_1) return false;
-    for (size_t i = 0; i < b->count; i++) {
-        *vhost = b->updates[i].name.vhost;
-        if (splits_limits_of_vhost(b, h, i)) return true;
-    }
-    return false;
-}
-
 json_t *policy_batch_list_changes(const struct policy_batch *b, struct http *h)
 {
     json_t *values = json_array();
@@ -172,10 +145,10 @@ static int compare_updates(const void *left, const void *right)
 }
 
 /* Returns the number of updates, from `first` on, that the next step takes. */
-static size_t step_size(const struct policy_batch *b, size_t first, size_t size_max)
+static size_t step_size(const struct policy_batch *b, size_t first)
 {
     size_t size = 1;
-    while (size < size_max && first + size < b->count &&
+    while (first + size < b->count &&
            slice_equal(b->updates[first + size].name.vhost, b->updates[first].name.vhost))
         size++;
     return size;
@@ -259,11 +232,10 @@ void policy_batch_hold_back(struct policy_batch *b, struct http *h, lanes_result
 void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_changes *held, lanes_result *result,
                         void *arg)
 {
-    size_t size_max = cluster_level(r->http) < LEVEL_OF_VERSION_1_1 ? POLICY_LEGACY_STEP_MAX : b->count;
     drop_unchanged(b, r->http, result, arg);
     if (b->count) qsort(b->updates, b->count, sizeof *b->updates, compare_updates);
     for (size_t first = 0, size; first < b->count; first += size) {
-        size = step_size(b, first, size_max);
+        size = step_size(b, first);
         held_changes_commit(held, b->updates + first, size);
     }
     for (size_t i = 0; i < b->count; i++) {

@@ -9,9 +9,6 @@
 #include "node/http/state/items.h"
 #include "node/http/state/lanes.h"
 
-/* Changed policies of one step during an upgrade. Version 1.0 compiles all patterns again for each of them. */
-enum { POLICY_LEGACY_STEP_MAX = 32 };
-
 struct policy_batch {
     struct item_update *updates;
     size_t count, capacity;
@@ -31,9 +28,6 @@ void policy_batch_hold_back(struct policy_batch *b, struct http *h, lanes_result
 /* Returns true if the batch is for a vhost that has queues already, and a new policy, an existing policy or a queue of
  * that vhost names a destination. The batch must then wait until the import has completed those (destinations.h). */
 bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h);
-
-/* Returns true and sets `vhost` if the batch needs several steps there, between which queues could lose messages. */
-bool policy_batch_splits_limits(const struct policy_batch *b, struct http *h, struct slice *vhost);
 
 /* Returns a new array with the old and the new value of each policy that the batch changes. */
 json_t *policy_batch_list_changes(const struct policy_batch *b, struct http *h);

@@ -10,7 +10,6 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/shards.h"
 #include "node/queue/leader/leader.h"
-#include "router/members.h"
 #include "router/replicas.h"
 
 enum { STREAMS_SHOWN_MAX = 100 }; /* of one transaction */
@@ -72,18 +71,6 @@ json_t *kafka_transactions_here(struct http *h, const json_t *task)
 
 /* --- Listing --- */
 
-static void find_level(struct shard *s, void *has_transactions)
-{
-    *(bool *)has_transactions = topology_level(broker_topology(shard_broker(s))) >= LEVEL_OF_VERSION_1_2;
-}
-
-static bool has_transactions(const struct request *r)
-{
-    bool result = false;
-    shard_call_any(node_shard(r->http->params.node, 0), find_level, &result);
-    return result;
-}
-
 static void add_reply(void *listing, json_t *reply)
 {
     listing_named_sink(listing).add(listing, json_incref(json_object_get(reply, "items")));
@@ -94,7 +81,7 @@ void api_kafka_transactions_list(struct request *r, struct answer *a)
     struct listing l;
     if ((r->captures[0].data && !vhost_answer(r, r->captures[0], a)) || !listing_open(&l, r, a)) return;
     listing_begin(&l, "vhost,name");
-    if (!has_transactions(r) || leaders_each(r, json_pack("{s:s}", "work", "kafka transactions"), add_reply, &l, a))
+    if (leaders_each(r, json_pack("{s:s}", "work", "kafka transactions"), add_reply, &l, a))
         listing_finish(&l, l.count, l.total, a);
     else listing_close(&l);
 }
@@ -108,7 +95,7 @@ void api_kafka_transaction_abort(struct request *r, struct answer *a)
     int64_t number = serial ? split_number(slice_str(serial), INT64_MAX) : 0;
     if (serial && number <= 0) {
         answer_bad(a, "'serial' must be the positive number that the list of transactions shows");
-    } else if (!has_transactions(r) || r->captures[1].size > KAFKA_TRANSACTIONAL_ID_MAX) {
+    } else if (r->captures[1].size > KAFKA_TRANSACTIONAL_ID_MAX) {
         answer_not_found(a);
     } else {
         struct buf data = {0};

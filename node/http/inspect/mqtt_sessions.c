@@ -2,8 +2,8 @@
  * the requested page can need.
  *
  * The task has the visible `vhosts` as keys, the only visible `owner` if there is one, the `name` to search for,
- * `is_regex`, and how many sessions are `needed`. If it has `done` (see leaders_each()), each session is sent as JSON
- * text, which takes far less memory than a tree of values. Version 1.0 knows neither. */
+ * `is_regex`, how many sessions are `needed`, and which groups are `done` (see leaders_each()). Each session is sent as
+ * JSON text, which takes far less memory than a tree of values. */
 #include "node/queue/machine/mqtt_sessions.h"
 
 #include <stdlib.h>
@@ -170,7 +170,7 @@ static size_t survey_group(struct http *h, const json_t *task, const struct list
     select_names(&v, search);
     for (size_t from = 0; needs_more(&v); from = json_array_size(v.items)) {
         shard_call_any(shard, describe_some, &v);
-        if (json_object_get(task, "done")) convert_to_text(v.items, from);
+        convert_to_text(v.items, from);
     }
     json_set_u64(reply, "total", v.total);
     json_set_u64(reply, "count", v.count - v.described + json_array_size(v.items));
@@ -189,7 +189,7 @@ json_t *mqtt_sessions_here(struct http *h, const json_t *task)
     struct listing search;
     if (listing_of_name(&search, (const char *)text_at(task, "name").data, json_get_u64(task, "is_regex")))
         for (uint32_t group = 1; group < node_settings(h->params.node)->placement.group_count; group++)
-            if (!done || (sessions < ANSWER_SESSIONS && json_is_false(json_array_get(done, group))))
+            if (sessions < ANSWER_SESSIONS && json_is_false(json_array_get(done, group)))
                 sessions += survey_group(h, task, &search, group, replies);
     listing_close(&search);
     return replies;
@@ -225,10 +225,8 @@ static void add_sessions(void *arg, json_t *reply)
     s->count += json_get_u64(reply, "count");
     s->total += json_get_u64(reply, "total");
     for (size_t i = 0; i < json_array_size(items); i++) {
-        json_t *item = json_array_get(items, i);
-        if (json_is_string(item))
-            item = json_loadb(json_string_value(item), json_string_length(item), JSON_ALLOW_NUL, NULL);
-        else json_incref(item);
+        const json_t *text = json_array_get(items, i);
+        json_t *item = json_loadb(json_string_value(text), json_string_length(text), JSON_ALLOW_NUL, NULL);
         if (item) listing_add(&s->listing, item);
     }
 }

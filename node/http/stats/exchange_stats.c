@@ -4,7 +4,6 @@
 
 #include "node/formats/json/json_amqp.h"
 #include "node/http/state/shards.h"
-#include "node/http/stats/legacy_stats.h"
 #include "router/route.h"
 
 enum { KEY_SIZE = 16 + (2 * TOPOLOGY_NAME_MAX) };
@@ -126,9 +125,7 @@ struct stat_table *exchange_stats_everywhere(struct request *r, struct stat_scop
 {
     if (!r->view.stats) return NULL;
     struct stat_table *table = stat_table_create(r);
-    bool is_legacy = legacy_stats_apply(r->http);
-    stat_rows_each(r, exchange_stats_here, is_legacy ? NULL : EXCHANGE_STATS_QUESTION, scope, stat_table_sink(table));
-    if (is_legacy) legacy_stats_ask_exchanges(r, stat_table_sink(table));
+    stat_rows_each(r, exchange_stats_here, EXCHANGE_STATS_QUESTION, scope, stat_table_sink(table));
     return table;
 }
 

@@ -180,7 +180,6 @@ struct object_flows {
     struct buf text;
 };
 
-/* Version 1.0 ignores the scope. */
 static bool is_own(const struct object_flows *f, const json_t *row)
 {
     const json_t *end = json_object_getn(row, (const char *)f->scope.kind.data, f->scope.kind.size);

@@ -14,7 +14,7 @@ enum { MEMORY_TOP_COUNT = 10 };
 json_t *memory_survey_here(struct http *h);
 /* The same if `name` is this node's. Otherwise returns NULL. */
 json_t *memory_survey_of_question(struct http *h, struct slice name);
-/* The same for any node. Returns NULL if it is unknown, does not reply, or runs version 1.0. */
+/* The same for any node. Returns NULL if it is unknown or does not reply. */
 json_t *memory_survey_of_node(struct http *h, struct slice name);
 struct object_memory {
     uint64_t bytes;

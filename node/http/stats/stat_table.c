@@ -33,7 +33,7 @@ void stat_rows_each(struct request *r, stat_source *here, const char *question, 
     put_member(&lines, scope.kind);
     put_member(&lines, scope.vhost);
     put_member(&lines, scope.name);
-    if (question) peers_each(r, question, buf_slice(&lines), sink);
+    peers_each(r, question, buf_slice(&lines), sink);
     buf_close(&lines);
 }
 

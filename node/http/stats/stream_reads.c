@@ -8,7 +8,6 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/state/log_readers.h"
 #include "node/http/state/shards.h"
-#include "node/http/stats/legacy_stats.h"
 #include "node/queue/port/read_counts.h"
 
 enum { KEY_SIZE = 32 + TOPOLOGY_NAME_MAX, ID_SIZE = 24 };
@@ -91,7 +90,7 @@ struct tallies stream_read_counts_here(const struct stat_query *query)
 
 /* --- rows --- */
 
-void stream_readers_put(struct sink sink, const char *id, const char *node, uint64_t readers, uint64_t next)
+static void stream_readers_put(struct sink sink, const char *id, const char *node, uint64_t readers, uint64_t next)
 {
     json_t *stats = json_pack("{s:{s:o}, s:{s:o}}", "readers", node, json_number(readers), "next", node, json_number(next));
     stat_row_put(sink, slice_str(READERS_OF_STREAM), slice_str(id), stats);
@@ -134,9 +133,7 @@ void stream_reads_here(const struct stat_query *query, struct sink sink)
 struct stat_table *stream_reads_everywhere(struct request *r, struct stat_scope scope)
 {
     struct stat_table *table = stat_table_create(r);
-    bool is_legacy = legacy_stats_apply(r->http);
-    stat_rows_each(r, stream_reads_here, is_legacy ? NULL : STREAM_READS_QUESTION, scope, stat_table_sink(table));
-    if (is_legacy) legacy_stats_ask_streams(r, stat_table_sink(table));
+    stat_rows_each(r, stream_reads_here, STREAM_READS_QUESTION, scope, stat_table_sink(table));
     return table;
 }
 

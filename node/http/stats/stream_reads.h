@@ -24,7 +24,4 @@ stat_source stream_reads_here;
 struct stat_table *stream_reads_everywhere(struct request *r, struct stat_scope scope);
 /* Adds the counters of a row of that table, which may be NULL, to the object's message_stats if it has any. */
 void stream_reads_add(struct stat_table *table, const char *kind, struct slice name, json_t *object);
-/* Passes a row of READERS_OF_STREAM to `sink`. */
-void stream_readers_put(struct sink sink, const char *id, const char *node, uint64_t readers, uint64_t next);
-
 #endif

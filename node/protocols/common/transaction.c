@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "node/protocols/rules/object_budget.h"
 #include "node/queue/machine/transaction_command.h"
-#include "router/members.h"
 
 static const char refused[] = "a queue refused a message because it is full, paused or deleted";
 
@@ -26,7 +25,7 @@ static void settle_quota(struct transaction *t)
 static void withdraw(struct transaction *t)
 {
     struct publisher *publisher = t->publisher;
-    if (!t->is_atomic || t->is_submitted || !publisher->holds) return;
+    if (!t->first_tag || t->is_submitted || !publisher->holds) return;
     const struct backend *backend = publisher->principal->backend;
     publisher->holds = false;
     if (publisher->channel) backend->roll_back(backend->self, publisher->channel);
@@ -108,7 +107,6 @@ struct transaction_message *transaction_next_message(struct transaction *t, stru
 bool transaction_admit_message(struct transaction *t, struct outgoing *message)
 {
     if (t->removes && message->publish.marks) message->publish.flags |= ENQUEUE_WITH_ACKS;
-    if (!t->is_atomic) return true;
     t->entries += message->route->count + message->route->store_count;
     return !t->failure;
 }
@@ -116,7 +114,6 @@ bool transaction_admit_message(struct transaction *t, struct outgoing *message)
 void transaction_hold_settlements(const struct transaction *t, struct deliveries *deliveries, bool holds)
 {
     const struct backend *backend = t->publisher->principal->backend;
-    if (!t->is_atomic) return;
     deliveries_flush(deliveries);
     backend->hold(backend->self, t->publisher->channel, holds);
 }
@@ -128,25 +125,6 @@ void transaction_drop_message(struct transaction *t)
     list_remove(&m->link);
     t->message_count--;
     mem_free(m);
-}
-
-static enum transaction_step commit_in_order(struct transaction *t, uint64_t now_ms)
-{
-    const struct confirms *confirms = &t->publisher->confirms;
-    if (!t->has_settled) {
-        if (t->message_count && !t->failure) return confirms_full(confirms) ? TRANSACTION_WAIT : TRANSACTION_PUBLISH;
-        if (confirms->next > t->first_tag && confirms_outstanding(confirms)) return TRANSACTION_WAIT;
-        t->is_refused = confirms->last_failed >= t->first_tag;
-        if (t->is_refused) transaction_fail(t, refused);
-        t->has_settled = t->settlement_count && !t->failure;
-        if (t->has_settled) return TRANSACTION_SETTLE;
-    } else if (!t->has_synced) {
-        t->has_synced = true;
-        publish_await_settlements(t->publisher, now_ms);
-    }
-    if (confirms_outstanding(confirms)) return TRANSACTION_WAIT;
-    settle_quota(t);
-    return t->failure ? TRANSACTION_FAILED : TRANSACTION_COMMITTED;
 }
 
 static void submit(struct transaction *t, uint64_t now_ms)
@@ -194,7 +172,6 @@ static enum transaction_step commit_atomically(struct transaction *t, uint64_t n
     settle_quota(t);
     if (t->is_submitted && !t->message_count && confirms->last_failed < t->first_tag) return TRANSACTION_COMMITTED;
     withdraw(t);
-    t->has_settled = false;
     t->is_refused = !t->failure;
     transaction_fail(t, refused);
     return TRANSACTION_FAILED;
@@ -204,12 +181,10 @@ enum transaction_step transaction_commit(struct transaction *t, uint64_t now_ms)
 {
     struct publisher *publisher = t->publisher;
     if (!t->first_tag) {
-        const struct principal *p = publisher->principal;
-        bool is_atomic = p->backend->commit && topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1_1;
         /* An earlier commit may outlive its transaction, and the backend has one at a time. */
-        if (is_atomic && confirms_outstanding(&publisher->confirms)) return TRANSACTION_WAIT;
-        t->is_atomic = publisher->holds = is_atomic;
+        if (confirms_outstanding(&publisher->confirms)) return TRANSACTION_WAIT;
+        publisher->holds = true;
         t->first_tag = publisher->confirms.next;
     }
-    return t->is_atomic ? commit_atomically(t, now_ms) : commit_in_order(t, now_ms);
+    return commit_atomically(t, now_ms);
 }

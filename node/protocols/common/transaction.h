@@ -2,8 +2,6 @@
  *
  *     pass the messages to the backend -> pass the settlements -> wait until it has committed all or nothing
  *
- * Below feature level 14, the backend cannot hold them. The commit then waits until the messages are stored before it
- * settles the deliveries, so a failure can only duplicate a message, and never lose one.
  * Each protocol holds messages and settlements in a form of its own, because they route and report at different times.
  *
  * Thread: the session's. Lifetime: transaction_init() .. transaction_close(). */
@@ -24,7 +22,7 @@ enum transaction_step {
     TRANSACTION_SETTLE,  /* Pass all settlements to the backend, within transaction_hold_settlements(). */
     TRANSACTION_WAIT,    /* Wait for a confirm, and apply the publish timeout meanwhile. */
     TRANSACTION_COMMITTED,
-    TRANSACTION_FAILED, /* See `failure` and `stored_parts`. Unless `is_atomic`, any message may be stored; see `has_settled`. */
+    TRANSACTION_FAILED, /* See `failure` and `stored_parts`. */
 };
 
 struct transaction_message {
@@ -46,9 +44,8 @@ struct transaction {
     uint64_t routed_bytes, largest_bytes; /* of all its messages and of one, in all their queues (transaction_quota.h) */
     uint64_t quota_bytes;                 /* that its commit has reserved */
     uint64_t entries, stored_parts;       /* See TRANSACTION_ATOMIC_ENTRIES. The entries are those of the current part. */
-    bool is_atomic;                       /* Its commit has begun, and is all or nothing. */
     bool is_submitted;                    /* From then on, only the backend decides the outcome. */
-    bool removes, has_settled, has_synced, is_refused;
+    bool removes, has_settled, is_refused;
     bool lacks_memory; /* transaction_reserve() has failed for the sake of the node. */
 };
 
@@ -80,7 +77,7 @@ enum transaction_step transaction_commit(struct transaction *t, uint64_t now_ms)
 /* Returns the message after `previous`, or the first one if that is NULL. Returns NULL at the end. */
 struct transaction_message *transaction_next_message(struct transaction *t, struct transaction_message *previous);
 /* Lets a message that is about to be published reuse the deduplication key of one that the transaction removes, and
- * counts its queues. Returns false if the atomic commit has failed. The message must not be published then. */
+ * counts its queues. Returns false if the commit has failed. The message must not be published then. */
 bool transaction_admit_message(struct transaction *t, struct outgoing *message);
 /* Call it with true before settlements are passed to the backend, and with false before anything else happens. */
 void transaction_hold_settlements(const struct transaction *t, struct deliveries *deliveries, bool holds);

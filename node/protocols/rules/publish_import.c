@@ -186,7 +186,7 @@ static enum rule_result route_to_transaction(struct import *i, struct refusal *r
         return rule_refuse(refusal, REFUSED_PRECONDITION, "the half message lacks the header x-half-message");
     publish_half_route(p, &i->request, &i->plan);
     i->plan.half_command.user = i->message->half_user;
-    if (topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1_1) i->plan.store.length = i->message->half_realm;
+    i->plan.store.length = i->message->half_realm;
     /* If this queue was lost in the failover, nobody would be asked, and the message would be abandoned. */
     struct slice check_queue = i->plan.half_command.check_queue;
     if (!check_queue.data || access_find_queue(p, check_queue)) return RULE_DONE;

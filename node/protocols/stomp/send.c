@@ -40,7 +40,7 @@ static enum rule_result prepare(struct stomp_session *s, const struct stomp_dest
 /* Returns false if the message belongs to a commit that has failed. The quota does not measure held messages. */
 static bool admit_to_commit(struct transaction *t, struct outgoing *message)
 {
-    if (t && t->is_atomic) {
+    if (t && t->first_tag) {
         transaction_count_message(t, message);
         transaction_report_excess(t);
     }

@@ -137,7 +137,7 @@ static enum stomp_progress replay(struct stomp_session *s, struct transaction *t
     for (struct transaction_message *m; (m = transaction_next_message(t, NULL));) {
         buf_put(frames, m->bytes, m->size);
         transaction_drop_message(t);
-        if (t->is_atomic && !t->failure) break; /* The commit may have to wait before the next one. */
+        if (!t->failure) break; /* The commit may have to wait before the next one. */
     }
     s->request.begun = false;
     return STOMP_AGAIN;
@@ -159,17 +159,7 @@ enum stomp_progress stomp_on_commit(struct stomp_session *s, const struct stomp_
     if (t->stored_parts > stored_parts) send_deferred_receipts(s, true);
     if (step < TRANSACTION_WAIT) return replay(s, t, step);
     if (s->publisher.confirms.next > next_tag) stomp_await_confirm(s, (struct slice){0});
-    if (t->is_atomic || !t->first_tag) return end_atomic_commit(s, named, step);
-    bool holds_acks = t->settlement_count && !t->has_settled;
-    if (step == TRANSACTION_WAIT && (s->request.owes_receipt || holds_acks || t->message_count)) return STOMP_BLOCKED;
-    all->committing = NULL;
-    discard(all, named);
-    if (holds_acks) /* Closing the connection requeues the messages that the client believes it has settled. */
-        return stomp_fail(s, "Transaction incomplete",
-                          "A SEND of the transaction was refused, so its ACK and NACK frames have no effect.\n");
-    if (step != TRANSACTION_FAILED || !s->request.owes_receipt) return STOMP_DONE;
-    return stomp_reject(s, "Transaction incomplete", NULL,
-                        "A frame of the transaction was refused. The other frames have taken effect.\n");
+    return end_atomic_commit(s, named, step);
 }
 
 void stomp_transactions_describe(const struct stomp_session *s, struct session_channel_info *info)

@@ -124,7 +124,7 @@ struct backend {
     bool (*reserve_commit)(void *self, uint64_t bytes);
     void (*settle_commit)(void *self, uint64_t bytes);
 
-    /* --- atomic transactions, from feature level 14 on; all four are NULL if there are none --- */
+    /* --- transactions --- */
     /* While `holds`, publish(), settle(), modify() and store_offset() only add to the channel's transaction, and the tag
      * of a publish must be 0. */
     void (*hold)(void *self, struct backend_channel *c, bool holds);

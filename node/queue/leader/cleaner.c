@@ -5,7 +5,6 @@
 #include "node/queue/machine/compaction.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/system/logger/logger.h"
-#include "router/members.h"
 
 enum {
     MEMORY_BYTES_MAX = 128 << 20,
@@ -33,7 +32,6 @@ static uint64_t find_due_stream(struct host *h)
     if (!changes || b->now_ms < c->paused_until_ms) return 0;
     uint64_t now_ms = group_machine_ms_at(h->group, b->now_ms);
     if (changes == c->changes && now_ms < c->due_ms) return 0;
-    if (topology_level(b->params.topology) < LEVEL_OF_VERSION_1_1) return 0;
     if (!settings_are_current(h) || !settings_are_confirmed(h)) return 0;
     c->changes = changes;
     return queue_machine_compaction_due(h->queues, c->queue, now_ms, &c->due_ms);

@@ -29,7 +29,7 @@ struct bulk {
 /* The requests that this replica serves (reads.h). */
 enum { READ_KINDS = 4 };
 struct reads {
-    struct map_u64 by_key[READ_KINDS]; /* A node of version 1.0 numbers each kind of reader separately. */
+    struct map_u64 by_key[READ_KINDS];
     struct list waiting;
     struct list local, remote, queued_remote; /* Those that read the disk, and other nodes' that wait for their turn. */
     struct part large;                        /* large_cache.c; holds a reference */

@@ -1,14 +1,11 @@
 #include "node/queue/leader/page_reply.h"
 
 #include "node/queue/leader/large_cache.h"
-#include "router/members.h"
 
 bool page_reply_refuse(struct page_reply *p, uint32_t bytes)
 {
     uint32_t bytes_max = p->base.request->browse.bytes_max;
     if (!bytes_max || bytes <= bytes_max) return false;
-    /* Version 1.0 may leave another number in that field. */
-    if (topology_level(p->base.host->broker->params.topology) < LEVEL_OF_VERSION_1_1) return false;
     struct mail *m = mail_create(MAIL_PAGE);
     m->page.needed_bytes = bytes;
     read_reply(&p->base, m);

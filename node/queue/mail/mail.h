@@ -61,7 +61,7 @@ enum mail_type {
     MAIL_BROWSE,             /* browse */
     MAIL_STREAM_QUERY,       /* query; see stream_mail.h */
     MAIL_STREAM_RESULTS,
-    /* between any shard and shard 0 of every node (node/queue/port/disk_credit.c); version 1.0 ignores the request */
+    /* between any shard and shard 0 of every node (node/queue/port/disk_credit.c) */
     MAIL_DISK_REQUEST = 61, /* disk; the amounts */
     MAIL_DISK_GRANT,        /* the same */
     MAIL_KAFKA_CONSUMERS,   /* census; from any shard to all others (node/queue/port/kafka_consumers.h); the counts */

@@ -404,14 +404,8 @@ static void backend_settle(void *self, struct backend_channel *c, uint32_t group
     (void)self;
     struct port *p = channel_port(c, group);
     p->share.is_awaited |= c->commit.holds && outcome != SETTLE_ACK;
-    if (!(outcome & SETTLE_IF_STORED)) {
-        port_settle(p, outcome, first, last, spare);
-        if (p->redirects) redirect_settlement(p, &(struct command_modify){.outcome = outcome, .first = first, .last = last});
-        return;
-    }
-    struct command_conditional_settle command = {{outcome ^ SETTLE_IF_STORED, first, last}, p->applied};
-    command_conditional_settle_encode(port_write(p), &command);
-    port_written(p);
+    port_settle(p, outcome, first, last, spare);
+    if (p->redirects) redirect_settlement(p, &(struct command_modify){.outcome = outcome, .first = first, .last = last});
 }
 
 static void backend_orderly(void *self, struct backend_channel *c, enum orderly_close kind)
@@ -560,8 +554,7 @@ static void backend_get(void *self, struct backend_channel *c, uint32_t group, u
 
 void channel_get_for_operator(struct backend_channel *c, uint32_t group, uint64_t queue, bool has_reserved)
 {
-    bool takes_any = has_reserved || topology_level(c->connection->broker->params.topology) < LEVEL_OF_VERSION_1_1;
-    ask_for_message(c, group, queue, takes_any ? GET_PAUSED : GET_PAUSED | GET_IF_SMALL);
+    ask_for_message(c, group, queue, has_reserved ? GET_PAUSED : GET_PAUSED | GET_IF_SMALL);
 }
 
 static void backend_purge(void *self, struct backend_channel *c, uint32_t group, uint64_t queue)

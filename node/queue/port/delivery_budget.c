@@ -11,7 +11,6 @@
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/unacked_budget.h"
-#include "router/members.h"
 
 enum {
     BUDGET_BYTES_MIN =
@@ -171,11 +170,6 @@ static void set_window(struct delivery_window *w, uint64_t bytes, bool is_paused
     recharge(w);
 }
 
-static bool has_windows(const struct broker *b)
-{
-    return topology_level(b->params.topology) >= LEVEL_OF_VERSION_1_1;
-}
-
 static void ask_for_declined(struct delivery_window *w)
 {
     w->declined_bytes = 0;
@@ -214,7 +208,7 @@ void delivery_window_open(struct port *p)
     list_init(&w->declined_link);
     budget_of(w)->windows++;
     uint64_t bytes = free_share(budget_of(w));
-    if (bytes < PORT_WINDOW_BYTES && has_windows(p->broker)) set_window(w, bytes, false);
+    if (bytes < PORT_WINDOW_BYTES) set_window(w, bytes, false);
     else w->current.bytes = PORT_WINDOW_BYTES;
     recharge(w);
 }
@@ -303,7 +297,7 @@ static bool must_decline(const struct delivery_window *w, const struct effect *e
     const struct port *p = w->port;
     if (fits_window(w, e->content.size) || fits_budget(w, e->content.size)) return false;
     bool is_next = e->dseq == p->in_hand + 1 || e->dseq <= p->retold;
-    return is_next && e->consumer && has_windows(p->broker) && !has_reserved_get(p);
+    return is_next && e->consumer && !has_reserved_get(p);
 }
 
 bool delivery_window_accepts(struct port *p, const struct effect *delivery)
@@ -381,7 +375,7 @@ void delivery_window_update(struct port *p)
     note_unread(w);
     if (w->current.is_paused) {
         if (!unread_bytes(w)) set_window(w, 0, false);
-    } else if (unread_bytes(w) > (uint64_t)2 * w->current.bytes && !free_share(budget) && has_windows(p->broker) &&
+    } else if (unread_bytes(w) > (uint64_t)2 * w->current.bytes && !free_share(budget) &&
                has_stopped_reading(w, STUCK_MS)) {
         set_window(w, 0, true);
     } else if (!w->command_number) {
@@ -423,7 +417,7 @@ void delivery_budget_tick(struct broker *b)
         else if (w->is_for_one_message && is_idle(w)) shrink(w, unread_bytes(w) ? 0 : free_share(budget));
         end_claim_if_unused(w);
     }
-    if (budget->bytes < budget->bytes_max / 2 || !has_windows(b)) return;
+    if (budget->bytes < budget->bytes_max / 2) return;
     LIST_FOR(&budget->charged, link) {
         struct delivery_window *w = LIST_ITEM(link, struct delivery_window, charged_link);
         if (is_idle(w) && w->current.bytes > u64_max(w->assured, assured_bytes(budget))) shrink(w, 0);
@@ -436,7 +430,7 @@ bool delivery_get_must_reserve(const struct broker *b)
 {
     const struct delivery_budget *budget = b->ports->delivery_budget;
     uint64_t used = budget->bytes + read_budget_pool(b)->bytes + memory_account_of(b)->held_bytes[USE_OUTPUT];
-    return used + ((uint64_t)FREE_PART * PORT_WINDOW_BYTES) > budget->bytes_max && has_windows(b);
+    return used + ((uint64_t)FREE_PART * PORT_WINDOW_BYTES) > budget->bytes_max;
 }
 
 static void repeat_get(struct memory_claim *claim)

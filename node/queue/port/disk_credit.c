@@ -28,7 +28,7 @@ struct grant {
     unsigned requests;  /* in a row for the same */
     bool is_awaited;
     bool has_replied;
-    bool binds; /* The node replies. One of version 1.0 never does. */
+    bool binds; /* The node replies. */
 };
 
 struct disk_credit {

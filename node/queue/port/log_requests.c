@@ -61,8 +61,7 @@ void backend_partition(void *self, struct backend_channel *c, uint32_t group, co
     struct command_partition sent = *command;
     sent.acknowledged = p->applied;
     const struct topology *t = p->broker->params.topology;
-    if (topology_level(t) >= LEVEL_OF_VERSION_1_1)
-        sent.tenant = topology_vhost_id(t, buf_slice(&c->connection->vhost)) + 1;
+    sent.tenant = topology_vhost_id(t, buf_slice(&c->connection->vhost)) + 1;
     command_partition_encode(port_write(p), &sent);
     if (command->batch.size) {
         p->admission.cost += QUEUED_INDEX_BYTES;

@@ -2,7 +2,6 @@
  * budget until the session asks for the next one or ends the read. */
 #include "node/queue/client/output_pool.h"
 #include "node/queue/port/port_internal.h"
-#include "router/members.h"
 
 enum { RETRY_MS = 1000, RETAINED_ID = 0 };
 
@@ -18,8 +17,7 @@ static struct mail *request(struct client_reader *base)
     struct mail *m = mail_create(r->request ? MAIL_RETAINED_READ : MAIL_BROWSE);
     if (r->request) m->part = (struct part){blob_ref(r->request), 0, r->request->size};
     else m->browse.queue = r->queue, m->browse.position = r->position;
-    if (topology_level(base->channel->connection->broker->params.topology) >= LEVEL_OF_VERSION_1_1)
-        m->browse.bytes_max = read_claim_limit(&base->claim, base->channel->connection);
+    m->browse.bytes_max = read_claim_limit(&base->claim, base->channel->connection);
     return m;
 }
 

@@ -210,7 +210,7 @@ void unacked_budget_turn(struct broker *b, machine_finder *machine_of)
     if (b->now_ms < budget->check_at_ms) return;
     budget->check_at_ms = b->now_ms + CHECK_INTERVAL_MS;
     const struct topology *t = b->params.topology;
-    if (topology_level(t) < LEVEL_OF_VERSION_1_1 || !site_runs_queues(topology_site(t))) machine_of = no_machine;
+    if (!topology_level_is_supported(t) || !site_runs_queues(topology_site(t))) machine_of = no_machine;
     charge_replicas(b, machine_of);
     follow_allowance(b, machine_of);
     vhost_states_check(&budget->vhosts, b, machine_of);

@@ -172,7 +172,7 @@ static void count_holders(struct survey *survey, machine_finder *machine_of)
 }
 
 /* Returns whether the verdict also has to name queues. It names the vhost for every kind, so that the log can compare. */
-static bool name_vhosts(struct vhost_states *s, const struct broker *b, uint32_t group)
+static bool name_vhosts(struct vhost_states *s, uint32_t group)
 {
     struct state_verdict *verdict = &s->verdicts[group];
     bool names_queues = false;
@@ -181,8 +181,7 @@ static bool name_vhosts(struct vhost_states *s, const struct broker *b, uint32_t
     FOR_HOLDERS(h, s) {
         for (unsigned kind = 0; kind < STATE_KINDS; kind++) {
             if (!is_limited_in(h, kind, group)) continue;
-            if (topology_level(b->params.topology) < LEVEL_OF_VERSION_1_2) verdict->flags |= state_flag(kind);
-            else buf_put_varint(&verdict->owners, state_key_of_vhost(kind, buf_slice(&h->name)));
+            buf_put_varint(&verdict->owners, state_key_of_vhost(kind, buf_slice(&h->name)));
             names_queues |= verdict->owners.size && kind >= STATE_PRODUCERS;
         }
     }
@@ -195,7 +194,7 @@ static void write_verdicts(struct survey *survey)
     const struct broker *b = survey->broker;
     const struct queue_record *record;
     bool names_queues = false;
-    for (uint32_t group = 1; group < b->params.group_count; group++) names_queues |= name_vhosts(s, b, group);
+    for (uint32_t group = 1; group < b->params.group_count; group++) names_queues |= name_vhosts(s, group);
     for (uint64_t cursor = 0; names_queues && (record = topology_next_queue(b->params.topology, &cursor)); survey->work++) {
         const struct holder_of_state *h = record->group < b->params.group_count ? map_str_get(&s->by_name, record->vhost) : NULL;
         for (unsigned kind = STATE_PRODUCERS; h && kind < STATE_KINDS; kind++)

@@ -112,7 +112,7 @@ static int forget_rests(struct engine *e, uint32_t id, struct err *err)
 static void allow_store_formats(const struct engine *e, uint32_t id)
 {
     struct store *store = e->groups[id].store;
-    if (!store || topology_level(e->topology) < LEVEL_OF_VERSION_1_1) return;
+    if (!store || !topology_level_is_supported(e->topology)) return;
     store_stamp_segments(store);
     if (id) store_borrow_from(store, e->log, id);
 }
@@ -424,7 +424,7 @@ void replicas_found(struct engine *e)
 {
     bool is_done = true;
     if (e->stopping || e->founded_index == topology_index(e->topology)) return;
-    e->names_histories = topology_level(e->topology) >= LEVEL_OF_VERSION_1_2;
+    e->names_histories = topology_level_is_supported(e->topology);
     for (uint32_t id = e->params.shard; id < e->params.placement->group_count; id += e->params.shard_count) {
         allow_store_formats(e, id); /* The feature level may have risen. */
         is_done &= found_if_named(e, id);
@@ -512,7 +512,7 @@ void engine_testify(const struct engine *e, uint32_t id, struct group_testimony 
 void replicas_ask(struct engine *e)
 {
     /* A node that was upgraded alone by mistake keeps its files readable for its former release. */
-    bool is_upgraded = topology_level(e->topology) >= LEVEL_BEFORE_VERSION_1;
+    bool is_upgraded = topology_level_is_supported(e->topology);
     for (uint32_t id = 0; is_upgraded && id < e->params.placement->group_count; id++) {
         if (e->groups[id].store) store_name_identities(e->groups[id].store);
         allow_store_formats(e, id);

@@ -39,7 +39,7 @@ static void move_stranded_entries(struct engine *e, uint32_t id)
     const struct group *g = engine_group(e, id);
     bool has_leader = g && broker_leader(e->broker, id);
     if (has_leader && !group_awaits_copy(g)) return;
-    if (topology_level(e->topology) < LEVEL_OF_VERSION_1 || log_waits_for_room(e->log) || e->stall.disk.suspect) return;
+    if (!topology_level_is_supported(e->topology) || log_waits_for_room(e->log) || e->stall.disk.suspect) return;
     uint64_t bytes = log_copy_bytes(e->log, id);
     if (e->now_ms < e->move_again_ms || bytes > log_group_reach(e->log, id) / MOVE_GAIN_MIN) return;
     /* After a start, no group has a leader yet. Copying all their entries could take the space that elections need. */

@@ -85,7 +85,7 @@ void former_links_plan_cleanups(struct former_links *f, const struct topology *t
     const struct registry_item *item;
     const char *name;
     json_t *record;
-    f->may_store = topology_level(t) >= LEVEL_OF_VERSION_1_2;
+    f->may_store = topology_level_is_supported(t);
     read_tags(f, t, links);
     for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_GLOBAL_PARAMETER, &cursor));)
         if (internal_state_name_begins(item->name, RECORD_PREFIX))

@@ -54,7 +54,6 @@ static void make_plans(struct runner *r, const struct topology *t)
     cluster_identity_read(t, r->settings->session.cluster_name, &r->cluster);
     r->worker_host.backup_ms = topology_site(t)->skips_downtime ? topology_site(t)->released_wall_ms : 0;
     r->worker_host.clock_id = (cluster_home_id(t) >> 8 << 7) | r->settings->node;
-    r->worker_host.saves_queue_names = topology_level(t) >= LEVEL_OF_VERSION_1_1;
     plan_close(&r->dynamic);
     plan_read_topology(&r->dynamic, t, r->settings->session.cluster_name);
     const char *hold = restored_links_hold_reason(t, r->remote_links);

@@ -23,7 +23,7 @@ void sources_read(struct sources *s, const struct topology *t)
     const struct registry_item *item;
     sources_close(s);
     s->records = json_object();
-    s->seals = s->seal.keys.count && topology_level(t) >= LEVEL_OF_VERSION_1_1;
+    s->seals = s->seal.keys.count > 0;
     for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_GLOBAL_PARAMETER, &cursor));) {
         if (!internal_state_name_begins(item->name, SHOVEL_SOURCES_PREFIX)) continue;
         json_t *record = json_of(item->value, NULL);

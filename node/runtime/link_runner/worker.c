@@ -152,7 +152,6 @@ static int open_shovel(struct worker *w, const struct plan_item *item, struct er
                                        .is_static = item->kind == PLAN_STATIC_SHOVEL,
                                        .has_owner = *w->owner != 0,
                                        .saves_progress = *w->host->cluster_id != 0 && !item->hold,
-                                       .saves_queue_name = w->host->saves_queue_names,
                                        .progress = item->progress,
                                        .backup_ms = w->host->backup_ms,
                                        .clock_id = w->host->clock_id};

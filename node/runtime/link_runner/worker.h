@@ -25,7 +25,6 @@ struct worker_host {
     const char *cluster_name;
     const char *cluster_id; /* router/cluster_identity.h */
     uint64_t backup_ms, clock_id; /* as in struct shovel_identity */
-    bool saves_queue_names;       /* likewise */
     bool predeclared;       /* the default of a shovel's src-predeclared and dest-predeclared */
     void *self;
     /* As transport_host.local. The connection has the permissions of `owner`; empty: those of the node.

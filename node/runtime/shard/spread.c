@@ -94,8 +94,7 @@ static void done(struct job *job)
 void spread_second(struct shard *s)
 {
     struct freeing *f = &s->freeing;
-    bool wanted =
-        topology_level(engine_topology(s->engine)) >= LEVEL_BEFORE_VERSION_1 && !s->settings->shards_may_differ;
+    bool wanted = topology_level_is_supported(engine_topology(s->engine)) && !s->settings->shards_may_differ;
     if (s->id || f->busy || f->done || !wanted) return;
     *f = (struct freeing){.job = {.run = run, .done = done}, .settings = s->settings, .busy = true};
     executor_submit(s->store_executor, &f->job);

@@ -148,7 +148,6 @@ static void io_seed(void *self, struct buf *items)
                              .tags = settings->default_tags,
                              .hashing = settings->password_rules.hashing,
                              .defaults = settings->vhost_defaults};
-    seed.stores_scram = topology_level(broker_topology(shard_broker(self))) >= LEVEL_OF_VERSION_1_1;
     io_random_bytes(self, seed.salt, sizeof seed.salt);
     io_random_bytes(self, seed.cluster_id, sizeof seed.cluster_id);
     auth_seed_put(&seed, items);

@@ -151,7 +151,7 @@ static void take_request(struct coordinator *c, const struct message *m)
     uint64_t site_id = reader_le64(&r), now_ms = now_of(c->standby);
     bool is_for_standby = m->from.gateway != 0;
     if (r.failed || !m->token || (is_for_standby && (site_id != site->partner || !site->has_standby))) return;
-    if (topology_level(c->standby->broker->params.topology) < LEVEL_BEFORE_VERSION_1) return;
+    if (!topology_level_is_supported(c->standby->broker->params.topology)) return;
     for (unsigned i = 0; i < BASE_RESULTS_MAX; i++) {
         if (c->results[i].token != m->token) continue;
         coordinator_reply(c, m, "", &c->results[i]);

@@ -146,7 +146,7 @@ static enum verdict enable(struct judgement *j)
         role_unpair(next);
         next->pair = standby_random(j->coordinator->standby) | 1;
         next->side = 1;
-    } else if (topology_level(broker_of(j)->params.topology) >= LEVEL_OF_VERSION_1_1) {
+    } else {
         next->pair ^= (uint32_t)standby_random(j->coordinator->standby) << 1 | 2;
     }
     take_connection(j);
@@ -272,8 +272,7 @@ static enum verdict switch_over(struct judgement *j)
     enum verdict verdict = next->is_opening ? WAITS : check_standby(j);
     if (verdict != CHANGES) return verdict;
     if (next->closes_clients && !closing_is_complete(j->coordinator)) return WAITS;
-    if (next->closes_clients || topology_level(broker_of(j)->params.topology) < LEVEL_OF_VERSION_1_2)
-        role_stop_serving(j->coordinator, next, SITE_DEMOTED);
+    if (next->closes_clients) role_stop_serving(j->coordinator, next, SITE_DEMOTED);
     else next->closes_clients = true;
     return CHANGES;
 }
@@ -380,8 +379,12 @@ static enum verdict judge(struct judgement *j)
         [STANDBY_FAILOVER] = fail_over, [STANDBY_CONFIRM] = confirm, [STANDBY_DISABLE] = disable,
         [STANDBY_RESTORE] = restore,    [STANDBY_RESUME] = resume};
     const struct topology *t = broker_of(j)->params.topology;
-    bool is_founded = topology_level(t) >= LEVEL_BEFORE_VERSION_1 && (!broker_of(j)->io->seed || registry_is_seeded(t));
+    bool is_founded = topology_level(t) && (!broker_of(j)->io->seed || registry_is_seeded(t));
     if (!is_founded) return WAITS;
+    /* The other actions can free the feature level from a site that is lost. */
+    bool begins_pair = j->next->role == SITE_ALONE && (j->request->action == STANDBY_ENABLE || j->request->action == STANDBY_FOLLOW);
+    if (topology_awaits_upgrade(t) && (begins_pair || j->request->action == STANDBY_SWITCHOVER))
+        return refuse(j, "the cluster is being upgraded; first start all nodes of both sites with the new version");
     return actions[j->request->action](j);
 }
 

@@ -76,6 +76,7 @@ static uint8_t find_problem(const struct coordinator *c)
     if (!site->pair || !c->peer_heard_ms) return STANDBY_FINE;
     if (c->peer.pair != site->pair) return STANDBY_OTHER_PAIR;
     if (c->peer.id != site->partner) return STANDBY_FINE;
+    if (c->peer.members_level && c->peer.members_level < LEVEL_OLDEST_PEER) return STANDBY_INCOMPATIBLE;
     if (site->role != SITE_STANDBY) return c->peer.role == SITE_STANDBY ? c->peer.problem : STANDBY_FINE;
     uint8_t problem = coordinator_check_primary(c, &c->peer);
     if (problem == STANDBY_NO_PRIMARY && c->peer.partner != site->home_id) return STANDBY_NOT_CHOSEN;

@@ -36,7 +36,7 @@ static uint32_t group_count(const struct coordinator *c)
 static bool takes_partial_cuts(const struct standby *s)
 {
     return s->archive.is_active && site_runs_queues(site_of(s)) && !site_of(s)->is_opening &&
-           topology_level(s->broker->params.topology) >= LEVEL_OF_VERSION_1_1;
+           topology_level_is_supported(s->broker->params.topology);
 }
 
 /* Unlike a backup, the archive does not wait until a spare group without queues has ceased to count. */

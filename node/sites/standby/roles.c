@@ -73,8 +73,7 @@ void role_promote(const struct coordinator *c, struct site *next, bool has_every
     next->has_standby = has_everything;
     if (!has_everything) next->peer_level = 0;
     /* The archive goes on through a switchover, and orders its cuts by their IDs. */
-    if (has_everything && topology_level(c->meta->machine.copy.topology) >= LEVEL_OF_VERSION_1_2 &&
-        c->peer_cut_term >= cut_own_term(c))
+    if (has_everything && c->peer_cut_term >= cut_own_term(c))
         next->cut_term_offset = (uint32_t)(c->peer_cut_term + 1 - c->term);
 }
 

@@ -100,7 +100,7 @@ const char *standby_problem_text(uint8_t problem)
             "to keep that data, or warrenctl standby follow --discard to delete it",
         [STANDBY_INCOMPATIBLE] =
             "the sites differ in cluster.groups, or one does not support the other's feature level; "
-            "install the same version of Warren on both",
+            "install the same version of Warren on both; a site before 1.2.0 must be upgraded with all its nodes stopped",
         [STANDBY_NOT_CHOSEN] = "the primary has not accepted this site as its standby; unless it was replaced, check "
                                "that the primary's --peer option names "
                                "this site, that it can connect to it, and that it does not await confirmation",

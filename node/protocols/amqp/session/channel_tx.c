@@ -127,37 +127,6 @@ static void sort_settlements(struct unacked_entry *held, size_t count)
     }
 }
 
-static bool joins_group(uint32_t *only, uint32_t group)
-{
-    if (!*only) *only = group;
-    return *only == group;
-}
-
-/* Returns the Raft group that all messages go to, or 0. */
-static uint32_t find_only_group(struct transaction *t)
-{
-    uint32_t only = 0;
-    for (struct transaction_message *m = NULL; (m = transaction_next_message(t, m));) {
-        const struct outgoing_copy *copy = (void *)m->bytes;
-        for (size_t i = 0; i < copy->route.count; i++)
-            if (!joins_group(&only, copy->route.targets[i].group)) return 0;
-        for (size_t i = 0; i < copy->route.store_count; i++)
-            if (!joins_group(&only, copy->route.stores[i].group)) return 0;
-    }
-    return only;
-}
-
-/* Below feature level 14, puts the group's settlements into the chunk that has all the messages, so that no crash can
- * separate them. The group skips them after any refusal, even of an unrelated publish, so settle() repeats them. */
-static void settle_with_messages(struct channel *ch, struct unacked_entry *held, size_t count, uint32_t group)
-{
-    sort_settlements(held, count);
-    for (size_t i = 0; i < count; i++)
-        if (held[i].group == group)
-            deliveries_settle(&ch->deliveries, group, held[i].dseq, held[i].outcome | SETTLE_IF_STORED);
-    deliveries_flush(&ch->deliveries);
-}
-
 static void settle(struct channel *ch, struct unacked_entry *held, size_t count)
 {
     sort_settlements(held, count);
@@ -175,15 +144,12 @@ void channel_tx_continue(struct channel *ch)
     struct transaction *t = &ch->tx.open;
     enum transaction_step step;
     if (ch->question.kind != QUESTION_TX_COMMIT) return;
-    uint32_t only_group = !t->first_tag && t->settlement_count ? find_only_group(t) : 0;
     while ((step = transaction_commit(t, s->conn.now_ms)) < TRANSACTION_WAIT) {
         if (step == TRANSACTION_PUBLISH) publish(ch, t);
         else settle(ch, (void *)t->settlements.data, t->settlement_count);
     }
     if (step == TRANSACTION_WAIT) {
         if (!s->publish_check_ms) s->publish_check_ms = s->conn.now_ms + s->settings->publish_timeout_ms;
-        if (only_group && t->first_tag && !t->message_count && !t->has_settled && !t->failure)
-            settle_with_messages(ch, (void *)t->settlements.data, t->settlement_count, only_group);
         return;
     }
     channel_question_close(&ch->question);

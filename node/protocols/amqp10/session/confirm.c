@@ -137,9 +137,7 @@ void amqp10_flush_confirms(struct amqp10_session *s)
             send_accepted(s, &range);
             amqp10_fail(s->connection, FAULT(CONDITION_INTERNAL_ERROR, "a publish timed out because its queues did not "
                                                                        "respond; unsettled messages may still arrive"));
-        } else if (u->transaction) {
-            amqp10_transaction_confirm(u->transaction, confirm.outcome == CONFIRM_STORED);
-        } else {
+        } else if (!u->transaction) {
             if (!u->settled) report(s, u, confirm.outcome == CONFIRM_STORED, &range);
             else s->settled_stored += confirm.outcome == CONFIRM_STORED;
             u->link->unconfirmed--;

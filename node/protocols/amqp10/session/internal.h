@@ -330,8 +330,6 @@ void amqp10_transaction_hold_outcome(struct amqp10_transaction *t, struct amqp10
                                      bool removes);
 /* Makes the commit of the transaction with this number fail, if any session of the connection has one. */
 void amqp10_transaction_doom(struct amqp10_session *s, uint64_t number, const char *reason);
-/* Takes the outcome of a publish of the commit. */
-void amqp10_transaction_confirm(struct amqp10_transaction *t, bool stored);
 /* Fails the transactions that have accepted a delivery of this consumer. */
 void amqp10_transactions_time_out(struct amqp10_session *s, uint32_t consumer);
 /* Rolls back the transactions that `controller` has declared. */

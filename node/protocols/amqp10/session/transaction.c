@@ -18,7 +18,6 @@ struct amqp10_transaction {
         held; /* A message is: u8 may be unroutable | u8 is a list | short exchange | short routing key | payload */
     struct list deliveries;  /* struct amqp10_unsettled */
     struct transaction_message *checked; /* The last one that the commit has checked. */
-    bool may_have_stored;
 };
 
 uint64_t amqp10_transaction_number(struct slice id)
@@ -124,11 +123,6 @@ void amqp10_transactions_count(const struct amqp10_session *s, struct session_ch
 
 /* --- Committing --- */
 
-void amqp10_transaction_confirm(struct amqp10_transaction *t, bool stored)
-{
-    t->may_have_stored |= stored;
-}
-
 /* Part 4.4.1 of the standard: a transaction cannot commit while one of its messages has only partly arrived. */
 static void check_arrivals(struct amqp10_transaction *t)
 {
@@ -158,11 +152,8 @@ static enum rule_result take_message(struct amqp10_transaction *t, const struct 
     const struct route *route = plan.message.route;
     if (route_goes_nowhere(route) && !may_be_unroutable) transaction_fail(&t->held, "a message no longer has a queue");
     if (!publishes) transaction_count_message(&t->held, &plan.message);
-    if (publishes && !t->held.failure && transaction_admit_message(&t->held, &plan.message)) {
-        /* Below feature level 14, one queue may store what another refuses. */
-        t->may_have_stored |= !t->held.is_atomic && route->count + route->store_count > 1;
+    if (publishes && !t->held.failure && transaction_admit_message(&t->held, &plan.message))
         amqp10_publish(s, &plan.message, NULL, t);
-    }
     publish_plan_close(&plan);
     return RULE_DONE;
 }
@@ -190,8 +181,7 @@ static enum amqp10_progress commit(struct amqp10_link *link, struct amqp10_trans
         transaction_drop_message(&t->held);
         return AMQP10_AGAIN;
     case TRANSACTION_SETTLE:
-        if (t->held.is_atomic) offer_outcomes(t);
-        else settle(t, true);
+        offer_outcomes(t);
         return AMQP10_AGAIN;
     case TRANSACTION_WAIT:
         if (!c->check_at_ms) c->check_at_ms = c->conn.now_ms + c->principal.settings->publish_timeout_ms;
@@ -201,12 +191,12 @@ static enum amqp10_progress commit(struct amqp10_link *link, struct amqp10_trans
         amqp10_arrival_settle(link, &(struct amqp10_state){.code = AMQP10_ACCEPTED});
         break;
     case TRANSACTION_FAILED: /* A rollback says that nothing has happened, so a partial commit ends the session. */
-        if (t->may_have_stored || t->held.stored_parts || t->held.has_settled)
+        if (t->held.stored_parts)
             amqp10_session_end(link->session,
-                               FAULT(CONDITION_INTERNAL_ERROR, "the commit is incomplete: %s. %s", t->held.failure,
-                                     t->held.has_settled
-                                         ? "The rest has taken effect"
-                                         : "Other messages may have been published, and no delivery has been settled"));
+                               FAULT(CONDITION_INTERNAL_ERROR,
+                                     "the commit is incomplete: %s. Other messages may have been published, and no "
+                                     "delivery has been settled",
+                                     t->held.failure));
         else
             amqp10_arrival_reject(link,
                                   FAULT(CONDITION_ROLLBACK, "the transaction was rolled back: %s", t->held.failure));

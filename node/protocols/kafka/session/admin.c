@@ -122,23 +122,11 @@ static void on_reply(struct kafka_session *s, uint16_t lane, const struct backen
     else if (job->creates) job->has_created = reply->created;
 }
 
-/* A client can remember the versions, and reach another node through the same load balancer. */
-static void offer_versions_of_1_1(struct kafka_api_versions_response *response)
-{
-    enum { PRODUCE_OF_1_1 = 9, INIT_PRODUCER_ID_OF_1_1 = 4 };
-    for (uint32_t i = 0; i < response->apis.count; i++) {
-        struct kafka_api_range *api = &response->apis.items[i];
-        if (api->key == KAFKA_API_PRODUCE) api->max_version = PRODUCE_OF_1_1;
-        if (api->key == KAFKA_API_INIT_PRODUCER_ID) api->max_version = INIT_PRODUCER_ID_OF_1_1;
-    }
-}
-
 static enum kafka_progress api_versions(struct kafka_session *s, struct kafka_request *r)
 {
     struct kafka_api_versions_response response = {0};
     kafka_api_list(&r->arena, &response);
-    if (kafka_has_transactions(s)) kafka_api_announce_transactions(&response);
-    else offer_versions_of_1_1(&response);
+    kafka_api_announce_transactions(&response);
     if (r->version < 0 || r->version > kafka_api_find(r->key)->max_version) {
         response.error = KAFKA_UNSUPPORTED_VERSION;
     } else if (r->body.api_versions.software_name.size) {

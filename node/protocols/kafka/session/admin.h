@@ -103,7 +103,6 @@ struct kafka_config_row {
     int8_t type;         /* enum kafka_config_type */
     int64_t min;         /* Of an integer. */
     const char *choices; /* Separated by spaces; NULL: any value of the type. */
-    bool is_new;         /* Other values than the default need LEVEL_OF_VERSION_1_1. */
 };
 
 extern const struct kafka_config_row kafka_config_table[]; /* Ends with a zeroed row. */

@@ -6,7 +6,6 @@
 
 #include "node/protocols/kafka/session/admin.h"
 #include "router/kafka_settings.h"
-#include "router/members.h"
 
 enum { SET, DELETE, APPEND, SUBTRACT };
 
@@ -18,16 +17,15 @@ const struct kafka_config_row kafka_config_table[] = {
     {"segment.bytes", "500000000", KAFKA_CONFIG_INT, 14},
     {"max.message.bytes", "134217728", KAFKA_CONFIG_INT},
     {"segment.ms", "604800000", KAFKA_CONFIG_LONG, 1},
-    {KAFKA_CLEANUP_KEY, "delete", KAFKA_CONFIG_LIST, .is_new = true},
+    {KAFKA_CLEANUP_KEY, "delete", KAFKA_CONFIG_LIST},
     {"delete.retention.ms", "86400000", KAFKA_CONFIG_LONG},
     {"max.compaction.lag.ms", NEVER, KAFKA_CONFIG_LONG, 1},
     {"min.cleanable.dirty.ratio", "0.5", KAFKA_CONFIG_DOUBLE},
     {"min.compaction.lag.ms", "0", KAFKA_CONFIG_LONG},
-    {"message.timestamp.type", "CreateTime", KAFKA_CONFIG_STRING, .choices = "CreateTime LogAppendTime",
-     .is_new = true},
-    {"message.timestamp.after.max.ms", NEVER, KAFKA_CONFIG_LONG, .is_new = true},
-    {"message.timestamp.before.max.ms", NEVER, KAFKA_CONFIG_LONG, .is_new = true},
-    {"message.timestamp.difference.max.ms", NEVER, KAFKA_CONFIG_LONG, .is_new = true},
+    {"message.timestamp.type", "CreateTime", KAFKA_CONFIG_STRING, .choices = "CreateTime LogAppendTime"},
+    {"message.timestamp.after.max.ms", NEVER, KAFKA_CONFIG_LONG},
+    {"message.timestamp.before.max.ms", NEVER, KAFKA_CONFIG_LONG},
+    {"message.timestamp.difference.max.ms", NEVER, KAFKA_CONFIG_LONG},
     {"remote.storage.enable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "false"},
 
     /* These tune Kafka's storage and replication. They are stored, and have no effect. */
@@ -111,6 +109,7 @@ enum rule_result kafka_config_change(const struct kafka_session *s, struct kafka
 {
     const struct kafka_config_row *row = kafka_config_table;
     char text[KAFKA_CONFIG_VALUE_SIZE];
+    (void)s;
     while (row->name && !slice_is(change->name, row->name)) row++;
     if (change->operation == DELETE || (!change->value.data && job->request->key == KAFKA_API_ALTER_CONFIGS)) {
         if (row->name) json_object_del(config, row->name); /* MirrorMaker deletes every key that its source knows. */
@@ -129,11 +128,6 @@ enum rule_result kafka_config_change(const struct kafka_session *s, struct kafka
     if (row->choices && !is_choice(row->choices, text))
         return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "Warren does not support %s=%s; the supported values are: %s",
                               row->name, text, row->choices);
-    if (row->is_new && strcmp(text, row->default_value) != 0 &&
-        topology_level(access_topology(&s->principal)) < LEVEL_OF_VERSION_1_1)
-        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG,
-                              "%s=%s requires feature level %d; start and upgrade all nodes first", row->name, text,
-                              LEVEL_OF_VERSION_1_1);
     json_object_set_new(config, row->name, json_string(text));
     return RULE_DONE;
 }

@@ -1,6 +1,5 @@
 /* JoinGroup, SyncGroup, Heartbeat and LeaveGroup. */
 #include "node/protocols/kafka/session/group.h"
-#include "router/members.h"
 
 enum {
     SESSION_TIMEOUT_MIN_MS = 1000,
@@ -57,9 +56,7 @@ static void begin_join(struct kafka_group_work *w)
     if (c->member.size) return;
     c->member = new_member_id(w);
     c->flags = KAFKA_JOIN_IS_NEW | (w->request->version >= JOIN_VERSION_WITH_CONFIRMED_ID ? KAFKA_JOIN_CONFIRMS_ID : 0);
-    if (w->request->version >= JOIN_VERSION_WITH_SKIP &&
-        topology_level(access_topology(&w->session->principal)) >= LEVEL_OF_VERSION_1_1)
-        c->flags |= KAFKA_JOIN_CAN_SKIP;
+    if (w->request->version >= JOIN_VERSION_WITH_SKIP) c->flags |= KAFKA_JOIN_CAN_SKIP;
 }
 
 static enum kafka_progress finish_join(struct kafka_group_work *w)

@@ -104,7 +104,6 @@ enum kafka_progress kafka_describe_log_dirs(struct kafka_session *s, struct kafk
     enum kafka_progress progress = check_partitions(s, inventory);
     if (progress == KAFKA_DONE) progress = kafka_survey_run(&inventory->survey, s, r, SURVEY_TIMEOUT_MS);
     if (progress != KAFKA_DONE) return progress;
-    if (kafka_survey_is_possible(s)) fill_dir(&r->arena, inventory, &dir);
-    else dir.error = KAFKA_UNSUPPORTED_VERSION;
+    fill_dir(&r->arena, inventory, &dir);
     return kafka_respond(s, r, &(struct kafka_describe_log_dirs_response){.dirs = {&dir, 1}});
 }

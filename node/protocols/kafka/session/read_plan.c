@@ -34,7 +34,7 @@ void *read_plan_create(struct kafka_session *s, struct kafka_request *r, size_t 
 {
     struct read_plan *plan = kafka_arena_alloc(&r->arena, 1, size);
     plan->session = s;
-    plan->reads_committed = isolation_level || !kafka_has_transactions(s);
+    plan->reads_committed = isolation_level;
     plan->arena = &r->arena;
     plan->partitions = kafka_arena_alloc(&r->arena, partitions, sizeof *plan->partitions);
     r->state = plan;

@@ -1,7 +1,6 @@
 #include "node/protocols/kafka/session/survey.h"
 
 #include "node/queue/client/stream_query.h"
-#include "router/members.h"
 
 enum { SURVEY_LANE = 1 };
 
@@ -13,11 +12,6 @@ struct surveyed_group {
 static uint32_t count_streams(const struct kafka_survey *survey)
 {
     return (uint32_t)(survey->sizes.size / sizeof(int64_t));
-}
-
-bool kafka_survey_is_possible(const struct kafka_session *s)
-{
-    return s->backend->query_streams && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_1;
 }
 
 void kafka_survey_add(struct kafka_survey *survey, const struct queue_record *stream)
@@ -75,7 +69,7 @@ enum kafka_progress kafka_survey_run(struct kafka_survey *survey, struct kafka_s
     if (!survey->session) {
         survey->session = s;
         survey->until_ms = s->conn.now_ms + timeout_ms;
-        if (kafka_survey_is_possible(s)) ask_leaders(survey, s);
+        if (s->backend->query_streams) ask_leaders(survey, s);
     }
     if (!kafka_is_open(s)) return KAFKA_WAITS;
     r->wake_at_ms = survey->open_queries && s->conn.now_ms < survey->until_ms ? survey->until_ms : 0;

@@ -16,9 +16,6 @@ struct kafka_survey {
     uint64_t until_ms;
 };
 
-/* Returns false while the cluster has nodes of version 1.0. A survey then has no results. */
-bool kafka_survey_is_possible(const struct kafka_session *s);
-
 /* Adds a stream before the survey is run. Streams are numbered from 0, in the order of these calls. */
 void kafka_survey_add(struct kafka_survey *survey, const struct queue_record *stream);
 

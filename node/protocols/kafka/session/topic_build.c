@@ -218,9 +218,7 @@ static enum rule_result configure_stream(struct kafka_session *s, struct kafka_j
     if (!stream && access_find_queue(&s->principal, name)) return refuse_name(job, name);
     if (!stream) return KAFKA_JOB_FAIL(job, KAFKA_UNKNOWN_TOPIC_OR_PARTITION, "a partition was deleted meanwhile");
     enum rule_result result = access_check(&s->principal, AUTH_CONFIGURE, RESOURCE_QUEUE, name, &job->refusal);
-    bool inherits =
-        kafka_job_partition(s, job, 0) && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_1;
-    if (result == RULE_DONE && !inherits) kafka_job_configure(s, job, stream);
+    if (result == RULE_DONE && !kafka_job_partition(s, job, 0)) kafka_job_configure(s, job, stream);
     return result;
 }
 

@@ -49,7 +49,7 @@ enum rule_result kafka_transaction_authorize(struct kafka_session *s, struct sli
         return RULE_REFUSED;
     }
     enum rule_result result = access_check(&s->principal, AUTH_WRITE, RESOURCE_QUEUE, id, &refusal);
-    if (result == RULE_DONE) *error = kafka_has_transactions(s) ? KAFKA_OK : KAFKA_NOT_COORDINATOR;
+    if (result == RULE_DONE) *error = KAFKA_OK;
     if (result != RULE_REFUSED) return result;
     bool is_denied = rule_is_denied(result, &refusal) && !s->refresh_failed;
     *error = is_denied ? KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_NOT_COORDINATOR;

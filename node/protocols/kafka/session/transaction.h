@@ -39,12 +39,6 @@ struct kafka_transaction_step kafka_transaction_share_step(struct kafka_session 
 bool kafka_transaction_has_added(const struct kafka_session *s, const struct kafka_transactional_producer *producer,
                                  uint64_t stream);
 
-/* Returns whether all nodes know transactions. */
-static inline bool kafka_has_transactions(const struct kafka_session *s)
-{
-    return topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_2;
-}
-
 /* Checks a transactional ID, and the write permission on a queue of that name. Sets `error` unless it waits. */
 enum rule_result kafka_transaction_authorize(struct kafka_session *s, struct slice id, int16_t *error);
 

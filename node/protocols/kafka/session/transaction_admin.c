@@ -33,7 +33,7 @@ static struct kafka_transaction_call *begin_call(struct kafka_session *s, struct
 {
     struct kafka_transaction_call *call = kafka_transaction_begin(s, op, &(struct kafka_transactional_producer){id});
     listing_of(r)->is_calling = true;
-    if (!kafka_has_transactions(s) || r->arena.size > KAFKA_GROUP_RESULTS_BYTES_MAX) call->error = KAFKA_NOT_COORDINATOR;
+    if (r->arena.size > KAFKA_GROUP_RESULTS_BYTES_MAX) call->error = KAFKA_NOT_COORDINATOR;
     return call;
 }
 
@@ -147,7 +147,7 @@ enum kafka_progress kafka_list_transactions(struct kafka_session *s, struct kafk
     struct listing *l = listing_of(r);
     int16_t *error = &l->response.list_transactions.error;
     if (request->states.count + request->producer_ids.count > FILTER_ITEMS_MAX) *error = KAFKA_INVALID_REQUEST;
-    if (*error || !kafka_has_transactions(s) || r->step == topology_home_group_count(access_topology(&s->principal)))
+    if (*error || r->step == topology_home_group_count(access_topology(&s->principal)))
         return respond_with_listed(s, r);
     if (!l->is_calling && !kafka_serves_group(s, 1 + r->step)) {
         if (kafka_is_cut_off(s)) *error = KAFKA_COORDINATOR_NOT_AVAILABLE;

@@ -145,7 +145,7 @@ static void encode_will(struct mqtt_session *s, const struct mqtt_message *will,
     struct buf encoded = {0}, details = {0};
     struct content content;
     mqtt_make_content(s, will, buf_slice(&s->will_key), &content);
-    if (login.checks && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_1) {
+    if (login.checks) {
         stored_login_put(&encoded, &login);
         mqtt_will_owner_put(&details, &(struct mqtt_will_owner){owner, s->principal.client_id, buf_slice(&encoded)});
         buf_put_slice(&details, content.mqtt);

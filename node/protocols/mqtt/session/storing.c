@@ -1,6 +1,5 @@
 #include "node/protocols/mqtt/session/storing.h"
 
-#include "router/members.h"
 
 /* No publisher's tag comes near this value. */
 #define CHECK_TAG (UINT64_C(1) << 62)
@@ -31,14 +30,11 @@ static struct delayed_confirm *delayed_at(const struct mqtt_storing *st, size_t 
     return at < st->delayed.bytes.size ? (struct delayed_confirm *)(void *)(st->delayed.bytes.data + at) : NULL;
 }
 
-/* Returns false during an upgrade from version 1.0, whose nodes cannot check. */
-static bool delay_next_confirm(struct mqtt_session *s)
+static void delay_next_confirm(struct mqtt_session *s)
 {
-    if (topology_level(access_topology(&s->principal)) < LEVEL_OF_VERSION_1_1) return false;
     if (!s->inbound.storing) s->inbound.storing = mem_zalloc(sizeof *s->inbound.storing);
     struct delayed_confirm delayed = {s->publisher.confirms.next, s->inbound.storing->sent};
     buf_put(&s->inbound.storing->delayed.bytes, &delayed, sizeof delayed);
-    return true;
 }
 
 void mqtt_storing_note_publish(struct mqtt_session *s, const struct mqtt_message *m, uint8_t path)
@@ -50,10 +46,7 @@ void mqtt_storing_note_publish(struct mqtt_session *s, const struct mqtt_message
 
 void mqtt_storing_answer_repeat(struct mqtt_session *s, struct mqtt_answer answer)
 {
-    if (!delay_next_confirm(s)) {
-        mqtt_answer_in_turn(s, answer);
-        return;
-    }
+    delay_next_confirm(s);
     mqtt_expect_answer(s, answer);
     uint64_t tag = confirms_add(&s->publisher.confirms, s->conn.now_ms, 0, 0, false);
     confirms_expect(&s->publisher.confirms, tag, 1);

@@ -74,7 +74,7 @@ static uint64_t hash_config(const struct topology *t)
 /* Returns the state of an archive that this site does not write, or NULL. */
 static const char *passive_state(const struct topology *t, const json_t *config)
 {
-    if (!json_object_get(config, "destination") || topology_level(t) < LEVEL_OF_VERSION_1) return "off";
+    if (!json_object_get(config, "destination") || !topology_level(t)) return "off";
     if (!site_runs_queues(topology_site(t))) return "inactive";
     return is_own(t, config) ? NULL : "inherited";
 }
@@ -94,8 +94,7 @@ char *archive_config_with_new_base(const struct topology *t)
 /* A demoted site stores its last entries, so that its successor can continue the period (archive_handover.c). */
 static bool hands_over(const struct topology *t, const json_t *config)
 {
-    return topology_site(t)->role == SITE_DEMOTED && topology_level(t) >= LEVEL_OF_VERSION_1_2 &&
-           json_object_get(config, "destination") && is_own(t, config);
+    return topology_site(t)->role == SITE_DEMOTED && json_object_get(config, "destination") && is_own(t, config);
 }
 
 /* A standby has the primary's configuration in a copy of its definitions, which only shard 0 can see. */

@@ -31,13 +31,13 @@ struct archive_io {
 void standby_archive_connect(struct standby *s, struct archive_io io);
 
 /* Returns the value for ARCHIVE_CONFIG_ITEM that starts or changes the archive, or that stops it if `destination` is
- * NULL. Only archive_io.open interprets `destination`. A `base_interval_ms` of 0 selects the default. The cluster must
- * be at LEVEL_OF_VERSION_1. The caller frees the text with free(). Pure. */
+ * NULL. Only archive_io.open interprets `destination`. A `base_interval_ms` of 0 selects the default. The
+ * caller frees the text with free(). Pure. */
 char *archive_config_text(const struct topology *t, const json_t *destination, uint64_t retention_ms,
                           uint64_t base_interval_ms);
 
 /* Returns the value that keeps the settings and asks for a new base copy, or NULL if this site writes no archive. The
- * cluster must be at LEVEL_OF_VERSION_1_1. The caller frees the text with free(). Pure. */
+ * caller frees the text with free(). Pure. */
 char *archive_config_with_new_base(const struct topology *t);
 
 /* Returns a new object with "destination", "retention_ms" and "base_interval_ms", or NULL if no archive is configured.

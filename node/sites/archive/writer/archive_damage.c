@@ -21,7 +21,6 @@ bool archive_damage_leaves_out_group(struct archive_writer *w)
     uint32_t group = w->upload.damaged_group;
     bool has_base = *w->series->parent_id && !*w->missing.text;
     if (!group || has_base || w->base_failures < BASE_ATTEMPTS) return false;
-    if (topology_level(b->params.topology) < LEVEL_OF_VERSION_1_1) return false;
     broker_note(b, LOG_WARN, "archive group_left_out group=%u", group);
     json_array_append_new(w->damaged, json_integer(group));
     return true;

@@ -75,16 +75,10 @@ static json_t *with_event(json_t *moment, const char *event)
     return moment;
 }
 
-/* A reader of version 1.0 would take each record for a whole moment. */
-static bool may_be_joined(const struct archive_writer *w)
-{
-    return topology_level(w->standby->broker->params.topology) >= LEVEL_OF_VERSION_1_1;
-}
-
 static json_t *of_queue(const struct archive_writer *w, uint64_t id, const char *event)
 {
     json_t *name = name_of(&w->names, id);
-    if (json_is_null(name) || (!name && !may_be_joined(w))) return NULL;
+    if (json_is_null(name)) return NULL;
     json_t *moment = with_event(name ? json_copy(name) : json_object(), event);
     json_set_u64(moment, "queue", id);
     return moment;
@@ -94,7 +88,7 @@ static json_t *of_queue(const struct archive_writer *w, uint64_t id, const char 
 static json_t *of_deleted_messages(const struct archive_writer *w, struct command_delete deletion)
 {
     bool may_be_refused = deletion.flags && topology_queue_by_id(w->standby->broker->params.topology, deletion.queue);
-    json_t *moment = may_be_refused && !may_be_joined(w) ? NULL : of_queue(w, deletion.queue, "queue.deleted");
+    json_t *moment = of_queue(w, deletion.queue, "queue.deleted");
     if (moment && deletion.flags) json_object_set_new(moment, "is_conditional", json_true());
     if (moment && may_be_refused) json_object_set_new(moment, "may_be_refused", json_true());
     return moment;
@@ -105,7 +99,7 @@ static json_t *of_deleted_name(const struct archive_writer *w, const struct topo
 {
     const json_t *known = name_of(&w->names, change->queue_id);
     bool is_temporary = known ? json_is_null(known) : has_generated_name(change->name);
-    if (!change->name.size || !change->queue_id || is_temporary || !may_be_joined(w)) return NULL;
+    if (!change->name.size || !change->queue_id || is_temporary) return NULL;
     json_t *moment = with_event(name_json(change->vhost, change->name), "queue.deleted");
     json_set_u64(moment, "queue", change->queue_id);
     return moment;

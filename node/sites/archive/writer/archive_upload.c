@@ -67,16 +67,11 @@ static void refuse_damage(struct archive_writer *w, struct standby_range range)
             node, range.group);
 }
 
-/* Notes where the bytes of a read are about to be stored. Version 1.0 expects that in front of them. */
+/* Notes where the bytes of a read are about to be stored. */
 static void note_place(struct archive_writer *w, const struct upload_read *read)
 {
     struct upload *u = &w->upload;
     struct standby_range range = read->range;
-    if (!u->has_listing) {
-        uint64_t header[] = {range.group, range.file, range.offset, read->bytes.size};
-        for (size_t i = 0; i < sizeof header / sizeof *header; i++) buf_put_varint(&u->piece, header[i]);
-        return;
-    }
     struct backup_path path = range.file ? u->files[read->file].path : backup_store_path(range.group, NULL, 0);
     struct archive_name piece = series_piece_name(w->series, u->pieces);
     sealed_listing_add(u->listing, &(struct sealed_part){range.group, range.file, path.text, buf_slice(&read->bytes),
@@ -90,7 +85,7 @@ static void take_first_read(struct archive_writer *w)
     struct slice bytes = buf_slice(&read->bytes);
     if (read->range.file && !copy_check_add(&u->check, &u->files[read->file].copied, bytes))
         refuse_damage(w, read->range);
-    note_place(w, read);
+    if (!u->is_trial) note_place(w, read);
     buf_put_slice(&u->piece, bytes);
     u->copied_bytes += bytes.size;
     buf_close(&read->bytes);
@@ -207,7 +202,7 @@ static void record_base(struct archive_writer *w)
     struct series *series = w->series;
     series->base = cut_of_base(w);
     series->base_pieces = w->upload.pieces;
-    series->has_listing = w->upload.has_listing;
+    series->has_listing = true;
     series->copied_ms = series->base.wall_ms;
     series->copied_bytes = w->upload.copied_bytes;
     series->logged_bytes = 0;
@@ -233,10 +228,8 @@ void upload_turn(struct archive_writer *w)
     if (u->stage == UPLOAD_WANTED && w->has_index) {
         u->stage = UPLOAD_ASKED;
         w->lanes[ARCHIVE_LANE_BASE] = lane_create(s, ARCHIVE_LANE_BASE);
-        bool is_upgraded = topology_level(s->broker->params.topology) >= LEVEL_OF_VERSION_1_1;
-        u->has_listing = is_upgraded && !u->is_trial;
-        if (u->has_listing) u->listing = sealed_listing_create();
-        standby_backup_begin(s, (struct backup_options){.skips_lost_groups = is_upgraded}, on_base, u);
+        if (!u->is_trial) u->listing = sealed_listing_create();
+        standby_backup_begin(s, (struct backup_options){.skips_lost_groups = true}, on_base, u);
     }
     if (holds_checkpoints(u) && now_of(s) >= u->keep_at_ms) {
         u->keep_at_ms = now_of(s) + KEEP_EVERY_MS;

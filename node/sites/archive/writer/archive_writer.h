@@ -88,7 +88,6 @@ struct upload {
     struct copy_check check;
     struct buf piece;
     uint32_t piece_group; /* whose files `piece` has; 0: it has manifests */
-    bool has_listing;     /* False in a trial, and while a node of version 1.0 may have to read the copy. */
     json_t *listing;      /* NULL once the lane has it */
     uint64_t pieces, copied_bytes, copy_bytes, keep_at_ms;
     struct err err;

@@ -107,7 +107,7 @@ static void restore_progress(struct shovel *s, const struct shovel_identity *ide
     s->bridge.stream.fork_id = p->fork_id;
     s->bridge.stream.restart_id = p->restart_id;
     s->bridge.stream.newest = p->fingerprint;
-    s->exchange_queue.may_save_name = s->saves && identity->saves_queue_name;
+    s->exchange_queue.may_save_name = s->saves;
     memcpy(s->exchange_queue.given_names, p->queues, sizeof p->queues);
     if (!s->saves || d->delete_after == SHOVEL_NEVER) return;
     s->bridge.relay.ack_allowance = 0;

@@ -16,7 +16,6 @@ struct shovel_identity { /* copied */
     bool is_static;
     bool has_owner;       /* Its local ends have a user's permissions. */
     bool saves_progress;  /* The host stores what shovel_save_begin() returns. */
-    bool saves_queue_name; /* All nodes keep the name of a server-named queue in the progress. */
     const char *progress; /* as it was stored last; NULL: nothing was */
     uint64_t backup_ms;   /* wall time of the backup that the cluster was restored from without its downtime; or 0 */
     uint64_t clock_id;    /* differs between all nodes of all clusters */

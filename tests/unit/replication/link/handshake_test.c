@@ -28,15 +28,13 @@ static void nodes_with_a_secret_in_common_connect_at_the_first_attempt(void **st
     const struct bench_setting during = {.secret = "new", .old_secret = "old", .level = 15};
     const struct bench_setting swapped = {.secret = "old", .old_secret = "new", .level = 15};
     const struct bench_setting after = {.secret = "new", .level = 15};
-    const struct bench_setting version_1_1 = {.secret = "old", .level = 14};
     const struct {
         struct bench_setting sides[2];
         bool is_shared;
     } cases[] = {{{before, during}, false},
                  {{during, during}, true},
                  {{during, after}, true},
-                 {{during, swapped}, false},
-                 {{during, version_1_1}, false}};
+                 {{during, swapped}, false}};
     for (size_t i = 0; i < 2 * sizeof cases / sizeof cases[0]; i++) {
         struct bench *b = bench_open();
         struct bench_node *one = node_open(b, 1, cases[i / 2].sides[i % 2]);

@@ -148,27 +148,11 @@ static void hold_and_raise_an_alarm(void *self, struct backend_channel *c, bool 
     if (holds) session_block(((struct harness *)self)->session, "low on memory");
 }
 
-static bool commit_at_once(void *self, struct backend_channel *c, uint64_t tag)
-{
-    (void)self;
-    (void)c;
-    (void)tag;
-    return false;
-}
-
-static unsigned never_wait(void *self, struct backend_channel *c, uint64_t tag)
-{
-    (void)self, (void)c, (void)tag;
-    return 0;
-}
-
 static void an_alarm_stops_a_commit_only_before_it_begins(void **state)
 {
     struct fixture *f = connected(state);
-    harness_set_level(&f->h, LEVEL_OF_VERSION_1_1);
     f->h.backend.hold = hold_and_raise_an_alarm;
-    f->h.backend.commit = commit_at_once;
-    f->h.backend.pace_commit = never_wait;
+    f->h.confirm_now = true;
     fixture_send(f, "BEGIN\ntransaction:t\n\n");
     fixture_send(f, "SEND\ndestination:/amq/queue/q\ntransaction:t\n\n");
     fixture_send(f, "SEND\ndestination:/amq/queue/q\ntransaction:t\n\n");

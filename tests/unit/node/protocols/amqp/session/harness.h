@@ -33,7 +33,8 @@ struct harness {
     bool moves;       /* what was published is on its way */
     uint32_t led;     /* the group that this node leads */
     bool confirm_now; /* publishes are confirmed from within publish() */
-    unsigned settling_groups; /* The result of confirm_settlements(). */
+    unsigned settling_groups; /* The result of confirm_settlements(). Unless it is 0, every commit waits for a confirm. */
+    bool holds_message;       /* The open commit has one, and waits for a confirm unless `confirm_now`. */
     uint32_t random;
     uint64_t ready, consumers;   /* what stat, purge and delete answer */
     struct backend_reply answer; /* to attach, detach, get: reply_code and code */
@@ -174,8 +175,35 @@ static inline unsigned fake_publish(void *self, struct backend_channel *c, const
                 route->count, TEXT(content->exchange), TEXT(content->routing_key), m->flags, m->priority,
                 (long long)m->ttl_ms, (unsigned long long)tag, content->body.size > 20 ? 20 : (int)content->body.size,
                 (const char *)content->body.data);
-    for (unsigned i = 0; h->confirm_now && i < groups; i++) session_confirm(h->session, fake_number(c), tag, true);
+    h->holds_message |= !tag;
+    for (unsigned i = 0; tag && h->confirm_now && i < groups; i++) session_confirm(h->session, fake_number(c), tag, true);
     return groups;
+}
+
+static inline void fake_hold(void *self, struct backend_channel *c, bool holds)
+{
+    (void)self, (void)c, (void)holds;
+}
+
+static inline unsigned fake_pace_commit(void *self, struct backend_channel *c, uint64_t tag)
+{
+    (void)self, (void)c, (void)tag;
+    return 0;
+}
+
+static inline bool fake_commit(void *self, struct backend_channel *c, uint64_t tag)
+{
+    struct harness *h = self;
+    bool waits = (h->holds_message && !h->confirm_now) || h->settling_groups;
+    (void)c, (void)tag;
+    h->holds_message = false;
+    return waits;
+}
+
+static inline void fake_roll_back(void *self, struct backend_channel *c)
+{
+    (void)c;
+    ((struct harness *)self)->holds_message = false;
 }
 
 static inline unsigned fake_confirm_settlements(void *self, struct backend_channel *c, uint64_t tag)
@@ -190,8 +218,8 @@ static inline void fake_settle(void *self, struct backend_channel *c, uint32_t g
     static const char *const names[] = {"ack", "reject", "requeue", "fail", "unseen"};
     (void)c;
     ((struct harness *)self)->spare = spare;
-    harness_log(self, "settle group=%u %llu..%llu %s%s", group, (unsigned long long)first, (unsigned long long)last,
-                names[outcome & ~SETTLE_IF_STORED], outcome & SETTLE_IF_STORED ? " if stored" : "");
+    harness_log(self, "settle group=%u %llu..%llu %s", group, (unsigned long long)first, (unsigned long long)last,
+                names[outcome]);
 }
 
 static inline void fake_limit(void *self, struct backend_channel *c, uint32_t prefetch)
@@ -383,6 +411,10 @@ static inline void harness_init(struct harness *h, bool loopback)
         .lost = fake_lost,
         .leave = fake_leave,
         .publish = fake_publish,
+        .hold = fake_hold,
+        .pace_commit = fake_pace_commit,
+        .commit = fake_commit,
+        .roll_back = fake_roll_back,
         .settle = fake_settle,
         .confirm_settlements = fake_confirm_settlements,
         .limit = fake_limit,

@@ -31,84 +31,33 @@ static void publish_and_ack_wait_for_the_commit(void **state)
     asked_nothing(&h);
     hears_nothing(&h);
     say_empty(&h, 1, AMQP_TX_COMMIT);
-    asked(&h, "publish queues=1 exchange= key=q flags=0 priority=0 ttl=-1 tag=1 body=a");
-    asked(&h, "publish queues=1 exchange= key=q flags=0 priority=0 ttl=-1 tag=2 body=b");
-    hears_nothing(&h);
-    session_confirm(h.session, 1, 2, true);
-    session_turn_end(h.session, h.now_ms);
+    asked(&h, "publish queues=1 exchange= key=q flags=0 priority=0 ttl=-1 tag=0 body=a");
+    asked(&h, "publish queues=1 exchange= key=q flags=0 priority=0 ttl=-1 tag=0 body=b");
+    asked(&h, "settle group=1 1..1 ack");
     hears_nothing(&h);
     session_confirm(h.session, 1, 1, true);
     session_turn_end(h.session, h.now_ms);
     hears(&h, "1 tx.commit-ok");
-    h.log_read = 0; /* the settlement went with or after the publishes, once */
-    unsigned settled = 0;
-    for (const char *line = harness_asked(&h); *line; line = harness_asked(&h))
-        settled += strcmp(line, "settle group=1 1..1 ack") == 0;
-    assert_int_equal(settled, 1);
     say_empty(&h, 1, AMQP_TX_COMMIT); /* the next one is empty */
     hears(&h, "1 tx.commit-ok");
     asked_nothing(&h);
     harness_close(&h);
 }
 
-static void all_settlements_wait_for_the_publishes(void **state)
-{
-    (void)state;
-    struct harness h;
-    open_transactional(&h, 1);
-    const struct queue_record *q = topology_queue(h.topology, slice_str("/"), slice_str("q"));
-    uint32_t other = q->group == 2 ? 3 : 2;
-    harness_deliver(&h, 1, q->group, 1, "same");
-    harness_deliver(&h, 1, other, 1, "other");
-    char same_line[64], other_line[64];
-    snprintf(same_line, sizeof same_line, "settle group=%u 2..2 reject", q->group);
-    snprintf(other_line, sizeof other_line, "settle group=%u 3..3 requeue", other);
-    struct amqp_method m = amqp_method_of(AMQP_BASIC_NACK);
-    m.basic_nack = (struct amqp_basic_nack){3, false, true};
-    say(&h, 1, &m);
-    m = amqp_method_of(AMQP_BASIC_REJECT);
-    m.basic_reject = (struct amqp_basic_reject){2, false};
-    say(&h, 1, &m);
-    say_publish(&h, 1, "", "q", "a");
-    say_empty(&h, 1, AMQP_TX_COMMIT);
-    asked(&h, "publish queues=1 exchange= key=q flags=0 priority=0 ttl=-1 tag=1 body=a");
-    asked(&h, "settle group=1 2..2 reject if stored");
-    asked_nothing(&h);
-    session_confirm(h.session, 1, 1, true);
-    session_turn_end(h.session, h.now_ms);
-    asked(&h, q->group < other ? same_line : other_line);
-    asked(&h, q->group < other ? other_line : same_line);
-    harness_close(&h);
-}
-
-static void commit_an_ack(struct harness *h, unsigned groups)
+static void commit_an_ack(struct harness *h)
 {
     open_transactional(h, 1);
-    h->settling_groups = groups;
+    h->settling_groups = 1;
     say_ack(h, 1, 1, false);
     say_empty(h, 1, AMQP_TX_COMMIT);
     asked(h, "settle group=1 1..1 ack");
-}
-
-static void commit_ok_waits_for_every_group_with_acks(void **state)
-{
-    (void)state;
-    struct harness h;
-    commit_an_ack(&h, 2);
-    for (int group = 0; group < 2; group++) {
-        hears_nothing(&h);
-        session_confirm(h.session, 1, 1, true);
-        session_turn_end(h.session, h.now_ms);
-    }
-    hears(&h, "1 tx.commit-ok");
-    harness_close(&h);
 }
 
 static void acks_without_an_answer_end_the_connection(void **state)
 {
     (void)state;
     struct harness h;
-    commit_an_ack(&h, 1);
+    commit_an_ack(&h);
     session_tick(h.session, h.now_ms += h.settings.publish_timeout_ms);
     assert_memory_equal(harness_line(&h), "0 connection.close reply_code=541", 33);
     harness_close(&h);
@@ -125,7 +74,7 @@ static void a_consumer_timeout_fails_the_commit_at_any_time(void **state)
         for (int step = 0; step < STEPS; step++) {
             if (step == timeout_before) session_consumer_cancelled(h.session, 1, 1, 1, 1000);
             if (step == ACK || step == ACK_AGAIN) say_ack(&h, 1, 1, false);
-            else if (step == CONFIRM) session_confirm(h.session, 1, 1, true);
+            else if (step == CONFIRM) session_confirm(h.session, 1, 1, false); /* The queue has taken the delivery back. */
             else say_empty(&h, 1, step == COMMIT ? AMQP_TX_COMMIT : AMQP_TX_ROLLBACK);
         }
         session_turn_end(h.session, h.now_ms);
@@ -153,7 +102,7 @@ static void what_follows_a_commit_waits_for_its_end(void **state)
     assert_false(session_stalled(h.session));
     harness_flush(&h);
     hears(&h, "1 tx.rollback-ok");
-    h.confirm_now = true; /* answers from within publish() */
+    h.confirm_now = true;
     say_publish(&h, 1, "", "q", "b");
     say_publish(&h, 1, "", "q", "c");
     say_empty(&h, 1, AMQP_TX_COMMIT);
@@ -256,7 +205,7 @@ static void the_route_is_the_one_of_the_publish(void **state)
     say_publish(&h, 1, "amq.fanout", "", "late");
     h.confirm_now = true;
     say_empty(&h, 1, AMQP_TX_COMMIT);
-    asked(&h, "publish queues=1 exchange=amq.fanout key= flags=0 priority=0 ttl=-1 tag=2 body=late");
+    asked(&h, "publish queues=1 exchange=amq.fanout key= flags=0 priority=0 ttl=-1 tag=0 body=late");
     asked_nothing(&h);
     hears(&h, "1 tx.commit-ok");
     harness_close(&h);
@@ -273,8 +222,9 @@ static void a_refused_publish_fails_the_commit(void **state)
     hears(&h, "1 tx.select-ok");
     say_publish(&h, 1, "", "q", "a");
     say_empty(&h, 1, AMQP_TX_COMMIT);
-    session_confirm(h.session, 1, 2, true);
     session_confirm(h.session, 1, 1, false);
+    session_turn_end(h.session, h.now_ms);
+    session_confirm(h.session, 1, 2, true);
     session_turn_end(h.session, h.now_ms);
     hears(&h, "1 tx.commit-ok");
     say_consume(&h, 1, "q", "c", false);
@@ -287,14 +237,13 @@ static void a_refused_publish_fails_the_commit(void **state)
     h.log_read = h.log.size;
     say_empty(&h, 1, AMQP_TX_COMMIT);
     session_confirm(h.session, 1, 3, false);
-    session_confirm(h.session, 1, 4, true);
     buf_clear(session_output(h.session));
     session_turn_end(h.session, h.now_ms);
     hears(&h, COMMIT_FAULT("partial tx completion") "method_id=20");
     harness_asked(&h);
     harness_asked(&h);
-    asked(&h, "settle group=1 1..1 ack if stored");
-    asked(&h, "close 1"); /* No unconditional ack was sent. */
+    asked(&h, "settle group=1 1..1 ack");
+    asked(&h, "close 1");
     harness_close(&h);
 }
 
@@ -400,8 +349,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(publish_and_ack_wait_for_the_commit),
-        cmocka_unit_test(all_settlements_wait_for_the_publishes),
-        cmocka_unit_test(commit_ok_waits_for_every_group_with_acks),
         cmocka_unit_test(acks_without_an_answer_end_the_connection),
         cmocka_unit_test(a_consumer_timeout_fails_the_commit_at_any_time),
         cmocka_unit_test(what_follows_a_commit_waits_for_its_end),

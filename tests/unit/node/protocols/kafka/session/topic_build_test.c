@@ -148,27 +148,11 @@ static void new_partitions_get_a_concurrent_alteration(void **state)
     fixture_close(&f);
 }
 
-static void compaction_waits_for_the_upgrade(void **state)
-{
-    (void)state;
-    struct fixture f;
-    struct kafka_config_change change = {.name = slice_str("cleanup.policy"), .value = slice_str("compact")};
-    struct kafka_alter_configs_resource topic = {.type = 2, .name = slice_str("t"), .configs = {&change, 1}};
-    static const char reason[] = "cleanup.policy=compact requires feature level 14";
-    client_init(&f, LEVEL_OF_VERSION_1);
-    create(&f);
-    client_send(&f, KAFKA_API_ALTER_CONFIGS, &(struct kafka_alter_configs_request){.resources = {&topic, 1}});
-    assert_non_null(memmem(f.output.data, f.output.size, reason, strlen(reason)));
-    assert_config(&f, "");
-    fixture_close(&f);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(new_partitions_get_a_concurrent_alteration),
                                        cmocka_unit_test(concurrent_alterations_both_take_effect),
                                        cmocka_unit_test(interrupted_changes_are_completed),
-                                       cmocka_unit_test(compaction_waits_for_the_upgrade),
                                        cmocka_unit_test(an_idle_client_stays_if_it_can_log_in)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -46,23 +46,11 @@ static bool confirms_with(struct fixture *f, uint64_t unstored)
     return confirms_next(&f->session.publisher.confirms, &(struct confirm){0});
 }
 
-static void accepted(struct topology *t, struct topology_command command)
-{
-    struct topology_result result;
-    topology_apply(t, topology_index(t) + 1, &command, &result);
-    assert_int_equal(result.reply_code, 0);
-}
-
 static void run(uint8_t later_qos, bool is_later_accepted)
 {
     struct fixture f = {.topology = topology_create(1)};
     struct backend backend = {.self = &f, .topology = topology_of, .mqtt = take_check};
     struct mqtt_session *s = &f.session;
-    struct topology_command tell =
-        member_tell_command(1, slice_str("w@1"), slice_str(""), slice_str(""), slice_str(""));
-    tell.group = LEVEL_OF_VERSION_1_1;
-    accepted(f.topology, tell);
-    accepted(f.topology, members_level_command(LEVEL_OF_VERSION_1_1));
     s->backend = s->principal.backend = &backend;
     s->conn.phase = CONN_RUNNING;
     confirms_init(&s->publisher.confirms);
