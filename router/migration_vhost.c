@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/split.h"
+#include "router/members.h"
 #include "router/queue_settings.h"
 
 static bool may_have_kept_backlog(const struct topology *t, const struct queue_record *queue);
@@ -15,8 +16,11 @@ bool migration_holds_queue(const struct topology *t, struct slice name)
 
 void migration_keep_messages(const struct topology *t, const struct queue_record *queue, struct queue_settings *settings)
 {
-    if (migration_holds_queue(t, queue->name)) settings->message_ttl_ms = settings->expires_ms = QUEUE_NO_LIMIT;
     if (may_have_kept_backlog(t, queue)) settings->auto_delete = false;
+    if (!migration_holds_queue(t, queue->name)) return;
+    settings->message_ttl_ms = settings->expires_ms = QUEUE_NO_LIMIT;
+    /* A message gets its time of expiry when it arrives, so lifting the TTL helps only later ones. */
+    if (topology_level(t) >= LEVEL_OF_VERSION_1_3) settings->rules |= RULE_NO_EXPIRY;
 }
 
 /* A bridge kept named auto-delete queues beyond their last consumer, until it had moved their messages. It has saved a

@@ -28,9 +28,11 @@ enum queue_rule {
     RULE_ABSENT_PRIORITY_IS_NORMAL = 2, /* A message without a priority has priority 4. */
     RULE_ONLY_FAILURES_COUNT = 4,       /* basic.nack does not raise the delivery count. */
     RULE_JMS_FAILURES = 8,              /* The default of dead_letter_queue.h applies; from feature level 14 on. */
-    /* These two are for the auto-delete queues that an extension keeps (extension.h); from feature level 14 on. */
+    /* Only stored settings have these two, from the auto-delete queues of a migration bridge. */
     RULE_LINGERS = 16,  /* It outlives its last consumer until it is released. */
     RULE_RELEASED = 32, /* The settings that add this rule release a queue that is lingering. */
+    /* Without RULE_LINGERS, the same bit stops the expiry of the messages that the queue has; from feature level 16 on. */
+    RULE_NO_EXPIRY = RULE_RELEASED,
     RULE_REUSES_OFFSETS = 64, /* Offsets do not jump after a fork. Only version 1.2 has stored this rule. */
     QUEUE_RULES = 127,
 };

@@ -6,8 +6,6 @@
 #define EXCHANGE "x-warren-exchange"
 #define ROUTING_KEY "x-warren-routing-key"
 #define PROPERTIES "x-warren-properties"
-#define ENVELOPE "x-warren-envelope"
-#define IS_NEW "x-warren-new"
 
 bool message_origin_pack(struct buf *packed, const struct message_origin *origin)
 {
@@ -19,8 +17,6 @@ bool message_origin_pack(struct buf *packed, const struct message_origin *origin
     amqp_table_put_string(&headers, EXCHANGE, origin->exchange);
     amqp_table_put_string(&headers, ROUTING_KEY, origin->routing_key);
     amqp_table_put_string(&headers, PROPERTIES, origin->properties);
-    if (origin->envelope.size) amqp_table_put_string(&headers, ENVELOPE, origin->envelope);
-    if (origin->is_new) amqp_table_put_bool(&headers, IS_NEW, true);
     /* The queue needs these three, and the broker reads them before it unpacks the message. */
     p.flags &= AMQP_HAS_DELIVERY_MODE | AMQP_HAS_PRIORITY | AMQP_HAS_EXPIRATION;
     p.flags |= AMQP_HAS_HEADERS;
@@ -34,8 +30,6 @@ bool message_origin_unpack(struct slice packed, struct message_origin *origin)
 {
     struct amqp_properties_brief brief;
     if (amqp_properties_brief(packed, &brief)) return false;
-    if (!amqp_table_find_string(brief.headers, ENVELOPE, &origin->envelope)) origin->envelope = slice_of(NULL, 0);
-    origin->is_new = amqp_table_find(brief.headers, IS_NEW, &(struct amqp_value){0});
     return amqp_table_find_string(brief.headers, EXCHANGE, &origin->exchange) &&
            amqp_table_find_string(brief.headers, ROUTING_KEY, &origin->routing_key) &&
            amqp_table_find_string(brief.headers, PROPERTIES, &origin->properties) &&

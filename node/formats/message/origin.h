@@ -12,8 +12,6 @@
 
 struct message_origin {
     struct slice exchange, routing_key, properties;
-    struct slice envelope; /* node/formats/amqp10/envelope.h; may be empty */
-    bool is_new;           /* No copy of its queue has held it yet, so `drop-head` treats it as any other publish. */
 };
 
 /* Appends the properties to publish with. Returns false if those of `origin` cannot be decoded. Borrows `origin`. */

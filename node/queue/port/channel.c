@@ -230,7 +230,6 @@ struct publishing {
     struct backend_channel *channel;
     uint64_t tag;
     struct part body; /* See fanout_copy_create(). */
-    bool may_drop_head; /* despite EXEMPT_FROM_DROP_HEAD */
 };
 
 static bool publish_in_place(struct port *p, uint8_t flags, const struct publish *m, const struct publish_share *share,
@@ -277,8 +276,7 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     if (c->commit.holds) p->share.has_messages = p->share.is_awaited = true;
     if (c->commit.holds) commit_pace_count(c, share->queue_count + (share->marks ? share->marks->store_count : 0));
     if (flags & ENQUEUE_WITH_ACKS) flags |= flags_for_delay_with_acks(share->marks);
-    if (c->link_ordered && c->connection->exemptions & EXEMPT_FROM_DROP_HEAD && !publishing->may_drop_head)
-        flags |= ENQUEUE_NO_DROP_HEAD;
+    if (c->link_ordered && c->connection->exemptions & EXEMPT_FROM_DROP_HEAD) flags |= ENQUEUE_NO_DROP_HEAD;
     if (share->marks && share->marks->key.data) key_order_before_publish(p);
     if (!share->only && fanout_takes_turns(p->broker, m->content.body.size)) {
         port_send_now(p);
@@ -333,9 +331,7 @@ static unsigned publish_unpacked(struct publishing *publishing, const struct rou
     m.content.exchange = origin->exchange;
     m.content.routing_key = origin->routing_key;
     m.content.properties = origin->properties;
-    m.content.envelope = origin->envelope;
     m.space = NULL; /* It was reserved for the packed form. */
-    publishing->may_drop_head = origin->is_new;
     return publish_routed(publishing, route, &m);
 }
 

@@ -55,7 +55,6 @@ struct consumer {
     bool no_ack;
     bool announced;      /* consume-ok was sent, or must not be */
     bool identify;       /* x-message-identity: messages without a key for deduplication get one */
-    bool wants_envelope; /* AMQP_LINK_ENVELOPE */
     char cluster_id[13]; /* for those keys; "": it is not known yet (channel_deliver.c) */
     bool old_queue;      /* Its queue is older than that ID. */
     bool detaching;      /* basic.cancel is on its way */

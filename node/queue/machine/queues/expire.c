@@ -63,7 +63,7 @@ uint64_t timer_next(const struct queue *q)
     if (q->suspended) return at;
     at = least(at, least(unused_until(q), queue_stream_deadline_ms(q)));
     if (queue_is_held(q)) return least(at, q->hold.until_ms);
-    if (q->postponed & POSTPONED_EXPIRY) return at;
+    if ((q->postponed & POSTPONED_EXPIRY) || hold_is_permanent(q)) return at;
     for (unsigned i = 0; q->expiring && i < q->level_count; i++) {
         uint64_t due_ms;
         if (!q->levels[i] || (q->owed && level_earliest(q->levels[i]) > owed_expiry_limit_ms(q))) continue;
@@ -193,7 +193,7 @@ void timers_run(struct queue_machine *m, struct effects *effects)
         consumers_time_out(m, q, effects);
         window_deliver_urgent(m, q, NULL, effects);
         if (queue_is_held(q)) hold_end_if_due(m, q);
-        if (!q->suspended && !queue_is_held(q)) expire_messages(m, q, &budget, effects);
+        if (!q->suspended && !queue_is_held(q) && !hold_is_permanent(q)) expire_messages(m, q, &budget, effects);
         if (!q->suspended) expire_queue(m, q, effects);
         queue_stream_apply_retention(m, q);
         queue_update_timer(m, q);

@@ -16,8 +16,14 @@ void hold_extend(const struct queue_machine *m, struct queue *q, const struct gr
     if (until_ms > hold->until_ms) hold->until_ms = until_ms;
 }
 
+bool hold_is_permanent(const struct queue *q)
+{
+    return (q->settings.rules & (RULE_NO_EXPIRY | RULE_LINGERS)) == RULE_NO_EXPIRY;
+}
+
 bool hold_spares(const struct queue_machine *m, const struct queue *q, const struct group_choice *next)
 {
+    if (hold_is_permanent(q)) return true;
     if (m->now_ms >= q->hold.until_ms) return false;
     if (next->number >= q->levels[next->level]->outage_next) return next->slot->expires_ms >= q->hold.since_ms;
     return next->slot->expires_ms > q->hold.since_ms + q->hold.downtime_ms + m->clock.pending_ms;

@@ -22,6 +22,8 @@ static inline bool queue_is_held(const struct queue *q)
 void hold_extend(const struct queue_machine *m, struct queue *q, const struct group_choice *next);
 /* Returns whether the chosen message, which has a TTL, must be delivered whatever the time is. */
 bool hold_spares(const struct queue_machine *m, const struct queue *q, const struct group_choice *next);
+/* Returns true if none of its messages expires (RULE_NO_EXPIRY). */
+bool hold_is_permanent(const struct queue *q);
 /* Ends the hold if the queue has no ready messages or the time to catch up is over. The queue must be held. */
 void hold_end_if_due(struct queue_machine *m, struct queue *q);
 /* Keeps downtime that has just been added to the elapsed time from ending the hold. */

@@ -137,7 +137,7 @@ bool queue_machine_doubts_page(const struct queue_machine *m, uint64_t queue, ui
 {
     const struct queue *q = map_u64_get(&m->queues, queue);
     CHECK(q);
-    if (!q->expiring) return false;
+    if (!q->expiring || hold_is_permanent(q)) return false;
     struct level *l = q->levels[move_place_priority(place)];
     uint64_t earliest_ms = level_page(l, move_place_number(place))->earliest_ms;
     if (m->clock.pending_ms && move_place_number(place) < l->outage_next)

@@ -1,5 +1,6 @@
 /* A queue: found, made, dropped. */
 #include "node/queue/machine/mqtt/mqtt.h"
+#include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
@@ -52,6 +53,7 @@ uint64_t queue_machine_take_lowest_new(struct queue_machine *m)
 void queue_set(struct queue_machine *m, struct queue *q, const struct queue_settings *s)
 {
     struct queue_settings copy = queue_settings_copy(s);
+    bool was_held = hold_is_permanent(q);
     if (!copy.has_dead_letter_exchange) former_route_keep(m, q);
     queue_stream_configure(m, q, &copy);
     queue_settings_free(&q->settings);
@@ -61,6 +63,7 @@ void queue_set(struct queue_machine *m, struct queue *q, const struct queue_sett
     gate_configure(m, q);
     q->has_extras = q->gate || q->selections || copy.fair_key.size || copy.message_group.data || copy.trace.key.size;
     if ((copy.is_log || copy.keeps) && !q->parts.stream) q->parts.stream = queue_stream_create(m);
+    if (was_held) queue_update_timer(m, q);
 }
 
 /* Ports know the queue of a delivery by its id. One of the same id may be made again, when a declaration crosses the

@@ -42,6 +42,25 @@ static void the_queues_time_holds_for_all_its_messages(void **state)
     counts(b, 1, 0, 0);
 }
 
+static void a_rule_stops_the_expiry_of_stored_messages(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings kept = plain_settings();
+    kept.rules = RULE_NO_EXPIRY;
+    configure(b, 1, with_ttl(30));
+    publish(b, 1, "a");
+    publish(b, 1, "b");
+    configure(b, 1, kept);
+    pass(b, 100);
+    assert_true(deadline(b) == UINT64_MAX);
+    restart(b);
+    attach(b, 1, 1, 1, 1);
+    counts(b, 1, 1, 1);
+    configure(b, 1, plain_settings());
+    pass(b, 1);
+    counts(b, 1, 0, 1);
+}
+
 static void the_shorter_of_both_times_counts(void **state)
 {
     struct bench *b = *state;
@@ -200,6 +219,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         BENCH_TEST(a_message_expires_after_its_time),
         BENCH_TEST(the_queues_time_holds_for_all_its_messages),
+        BENCH_TEST(a_rule_stops_the_expiry_of_stored_messages),
         BENCH_TEST(the_shorter_of_both_times_counts),
         BENCH_TEST(what_expires_behind_a_head_that_lives_longer_goes_too),
         BENCH_TEST(what_expires_in_pages_that_are_out_goes_in_turns),
