@@ -48,9 +48,9 @@
  "The maximum size of a CONNECT packet, including the will, in bytes.", .clamped = true},
 {"mqtt.max_packet_size_authenticated", KEY_INTEGER, AT(mqtt.packet_size_max), "16777216", 1, 268435455,
  "The maximum size of a packet that a client sends after its login, in bytes.", .clamped = true},
-{"mqtt.max_session_expiry_interval_seconds", KEY_INTEGER, AT(mqtt.session_expiry_max_s), "86400", 0, UINT32_MAX,
+{"mqtt.max_session_expiry_interval_seconds", KEY_INTEGER, AT(mqtt.session_expiry_max_s), "infinity", 0, UINT32_MAX,
  "The longest time for which a session outlasts its connection, in seconds, or `infinity`. MQTT 3 sessions get "
- "exactly this time.",
+ "exactly this time. An expired session is deleted with its messages.",
  .infinite = true},
 {"mqtt.max_sessions_per_vhost", KEY_INTEGER, AT(mqtt.session_max), "1000000", 1, UINT32_MAX,
  "The approximate maximum number of MQTT sessions of a virtual host, or `infinity`.",

@@ -208,7 +208,7 @@ def check_expiry(first, second):
     client.close()
     kit.wait_for("the queue of the expired session is deleted", lambda: "mqtt-subscription-briefqos1" not in queue_names(second))
     assert not logged_in(second, "brief", **PERSISTENT).connack.session_present, "an expired session is present"
-    assert logged_in(first, session_expiry=10**9).connack.properties["session_expiry"] == 86400, "the longest expiry"
+    assert "session_expiry" not in logged_in(first, session_expiry=10**9).connack.properties, "by default, the client's expiry applies"
 
 
 def check_wills(first, second):

@@ -22,6 +22,7 @@ void command_kafka_group_put(struct buf *b, const struct command_kafka_group *c)
     kafka_group_pair_put(b, c->member, c->instance);
     kafka_group_pair_put(b, c->client_id, c->host);
     kafka_group_pair_put(b, c->protocol_type, c->data);
+    if (c->retention_minutes) buf_put_le32(b, c->retention_minutes);
 }
 
 void command_kafka_group_encode(struct chunk_writer *w, const struct command_kafka_group *c)
@@ -79,6 +80,7 @@ bool command_kafka_group_decode(struct slice payload, struct command_kafka_group
     c->host = read_at_most(&r, INT16_MAX);
     c->protocol_type = read_at_most(&r, KAFKA_GROUP_NAME_MAX);
     c->data = read_at_most(&r, KAFKA_GROUP_DATA_MAX);
+    c->retention_minutes = reader_left(&r) ? reader_le32(&r) : 0;
     return !r.failed && !reader_left(&r) && has_valid_arguments(c);
 }
 

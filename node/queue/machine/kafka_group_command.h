@@ -100,6 +100,7 @@ struct command_kafka_group {
     struct slice member, instance; /* Only a static member has an instance ID. */
     struct slice client_id, host, protocol_type;
     struct slice data;
+    uint32_t retention_minutes; /* A commit sets how long an idle group keeps its offsets; 0: for ever. From feature level 16 on. */
 };
 
 /* A forced recovery can take back records that a group has read, and give their offsets to new ones. So an offset says

@@ -99,6 +99,8 @@ static void list_commit(struct kafka_group_work *w, enum kafka_group_op op,
                                               .generation = request->generation,
                                               .member = request->member_id,
                                               .instance = request->instance_id};
+    if (topology_level(access_topology(&w->session->principal)) >= LEVEL_OF_VERSION_1_3)
+        w->command.retention_minutes = w->session->settings->offsets_retention_minutes;
     for (uint32_t t = 0; t < request->topics.count; t++) total += topics[t].partitions.count;
     struct kafka_offset_item *item = KAFKA_ALLOC(&w->request->arena, w->partitions, total);
     for (uint32_t t = 0; t < request->topics.count; t++) {

@@ -2,6 +2,8 @@
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/held/held.h"
+#include "node/queue/machine/kafka/kafka.h"
+#include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/streams/streams.h"
 
@@ -24,6 +26,8 @@ void machine_upgrade(struct queue_machine *m, enum machine_version version)
         if (m->version == MACHINE_VERSION_1_1) streams_upgrade(m);
         if (m->version == MACHINE_VERSION_1_1) delayed_upgrade(m);
         if (m->version == MACHINE_VERSION_1_1 && m->clock.after_outage) outage_mark(m);
+        if (m->version == MACHINE_VERSION_1_3) mqtt_lift_former_expiry(m);
+        if (m->version == MACHINE_VERSION_1_3) kafka_groups_lift_former_retention(m);
     }
 }
 

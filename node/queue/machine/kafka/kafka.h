@@ -10,6 +10,8 @@
 
 /* Postpones the expiry of idle groups, because their clients could not use them during the downtime. */
 void kafka_groups_skip_downtime(struct queue_machine *m, uint64_t downtime_ms);
+/* Keeps the offsets of all groups for ever. Call it when the Raft group reaches SINCE_LASTING_OFFSETS. */
+void kafka_groups_lift_former_retention(struct queue_machine *m);
 /* These estimate the memory of the committed offsets with their groups, and of the transactions, including all copies. */
 uint64_t kafka_offsets_bytes(const struct queue_machine *m);
 void kafka_offsets_list_owners(const struct queue_machine *m, usage_cb *each, void *arg);

@@ -1,7 +1,7 @@
 /* Encodes, restores and checks the groups (docs/internals/formats/kafka-groups.md). */
 #include "node/queue/machine/kafka/private.h"
 
-enum { ITEM_END, ITEM_MEMBER, ITEM_OFFSET };
+enum { ITEM_END, ITEM_MEMBER, ITEM_OFFSET, ITEM_RETENTION };
 enum { MEMBER_KNOWS_ID = 1, MEMBER_LEADS = 2 };
 enum { ITEM_WORK_NS = 100 };
 
@@ -20,7 +20,7 @@ static void encode_member(const struct kafka_group *g, const struct kafka_member
     fiber_worked(f, (uint64_t)kafka_member_bytes(fields));
 }
 
-static void encode_group(const struct kafka_group *g, struct buf *b, struct fiber *f)
+static void encode_group(const struct queue_machine *m, const struct kafka_group *g, struct buf *b, struct fiber *f)
 {
     buf_put_counted(b, g->vhost->name);
     buf_put_varint(b, g->vhost->id);
@@ -37,6 +37,10 @@ static void encode_group(const struct kafka_group *g, struct buf *b, struct fibe
         kafka_group_offset_put(b, &offset->value);
         fiber_worked(f, ITEM_WORK_NS);
     }
+    if (g->retention_minutes && machine_has(m, SINCE_LASTING_OFFSETS)) {
+        buf_put_u8(b, ITEM_RETENTION);
+        buf_put_le32(b, g->retention_minutes);
+    }
     buf_put_u8(b, ITEM_END);
     fiber_worked(f, ITEM_WORK_NS);
 }
@@ -45,7 +49,7 @@ void kafka_state_encode(const struct queue_machine *m, struct buf *b, struct fib
 {
     buf_put_varint(b, m->kafka->group_count);
     KAFKA_FOR(kafka_vhost, v, &m->kafka->vhosts) {
-        KAFKA_FOR(kafka_group, g, &v->groups) encode_group(g, b, f);
+        KAFKA_FOR(kafka_group, g, &v->groups) encode_group(m, g, b, f);
     }
 }
 
@@ -75,6 +79,10 @@ static bool restore_item(struct queue_machine *m, struct kafka_group *g, uint8_t
 {
     struct kafka_group_offset offset;
     if (kind == ITEM_MEMBER) return restore_member(g, r);
+    if (kind == ITEM_RETENTION && machine_has(m, SINCE_LASTING_OFFSETS)) {
+        g->retention_minutes = reader_le32(r);
+        return g->retention_minutes;
+    }
     if (kind != ITEM_OFFSET || !kafka_group_offset_next(r, &offset) || !offset.stream) return false;
     kafka_offset_store(m, g, &offset);
     return true;

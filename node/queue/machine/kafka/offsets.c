@@ -127,6 +127,7 @@ int kafka_offsets_admit(struct kafka_call *call, struct slice offsets, struct bu
     }
     if (!call->group) call->group = kafka_group_create(call->machine, c->vhost, c->vhost_id, c->name);
     bool fits = call->group && kafka_group_fits(call->group, KAFKA_OF_OFFSETS, growth_of(call->group, offsets));
+    if (fits && machine_has(call->machine, SINCE_LASTING_OFFSETS)) call->group->retention_minutes = c->retention_minutes;
     return fits ? CONSUMER_GROUP_OK : CONSUMER_GROUP_OFFSETS_FULL;
 }
 

@@ -7,9 +7,9 @@
 #include "node/queue/machine/kafka_transaction_command.h"
 
 enum {
-    KAFKA_OFFSETS_RETENTION_MS = 7 * 24 * 3600 * 1000, /* of a group without members and commits */
-    KAFKA_UNUSED_RETENTION_MS = 10 * 60 * 1000,        /* of such a group that has no offsets either */
-    KAFKA_MEMBER_OVERHEAD = 256,                       /* Bytes that count besides the strings. */
+    KAFKA_FORMER_RETENTION_MINUTES = 7 * 24 * 60, /* of all offsets before SINCE_LASTING_OFFSETS */
+    KAFKA_UNUSED_RETENTION_MS = 10 * 60 * 1000,   /* of a group without members and offsets */
+    KAFKA_MEMBER_OVERHEAD = 256,                  /* Bytes that count besides the strings. */
     KAFKA_OFFSET_OVERHEAD = 96,
     KAFKA_OFFSET_COPIES = 3,       /* It is also in the last manifest, and in the one that is being written. */
     KAFKA_GROUP_OVERHEAD = 1400,   /* mostly the first block of its set of offsets */
@@ -52,6 +52,7 @@ struct kafka_group {
     uint32_t member_count, waiting_count;
     struct kafka_member *leader; /* may be NULL until a rebalance has been prepared */
     uint64_t bytes[KAFKA_ACCOUNTS];
+    uint32_t retention_minutes; /* of its offsets, from `used_ms` on; 0: for ever */
     uint64_t used_ms;     /* the last commit, or the departure of the last member */
     uint64_t deadline_ms; /* of the current phase of a rebalance */
     uint64_t delayed_ms;  /* The first rebalance waits for more members until then. */
@@ -117,7 +118,7 @@ void kafka_group_destroy(struct queue_machine *m, struct kafka_group *g);
 void kafka_group_set_timer(struct queue_machine *m, struct kafka_group *g, uint64_t due_ms);
 /* Makes the group's timer run at `due_ms` or earlier. */
 void kafka_group_wake(struct queue_machine *m, struct kafka_group *g, uint64_t due_ms);
-/* Returns when the group is deleted if it stays unused, or UINT64_MAX while it has clients. */
+/* Returns when the group is deleted if it stays unused, or UINT64_MAX for never. */
 uint64_t kafka_group_expires_ms(const struct kafka_group *g);
 bool kafka_group_fits(const struct kafka_group *g, enum kafka_account account, int64_t growth);
 void kafka_group_account(struct kafka_group *g, enum kafka_account account, int64_t growth);

@@ -1,8 +1,9 @@
 /* Creates and destroys vhosts, groups and members, and keeps their timers and sizes. */
 #include "base/heap.h"
+#include "node/queue/machine/kafka/kafka.h"
 #include "node/queue/machine/kafka/private.h"
 
-enum { VHOST_KEY_MAX = sizeof(uint64_t) + UINT8_MAX };
+enum { VHOST_KEY_MAX = sizeof(uint64_t) + UINT8_MAX, MINUTE_MS = 60000 };
 
 void kafka_text_set(struct slice *text, struct slice value)
 {
@@ -83,6 +84,7 @@ struct kafka_group *kafka_group_create(struct queue_machine *m, struct slice vho
     g->vhost->group_count++;
     sorted_set_add(&g->vhost->groups, &g->name);
     g->used_ms = m->now_ms;
+    g->retention_minutes = machine_has(m, SINCE_LASTING_OFFSETS) ? 0 : KAFKA_FORMER_RETENTION_MINUTES;
     g->due_ms = kafka_group_expires_ms(g);
     state->timers = (struct kafka_group **)heap_push(&timer_order, (void *)state->timers, &state->group_count,
                                                      &state->timer_capacity, (const void *)&g);
@@ -119,7 +121,15 @@ void kafka_group_wake(struct queue_machine *m, struct kafka_group *g, uint64_t d
 uint64_t kafka_group_expires_ms(const struct kafka_group *g)
 {
     if (g->bytes[KAFKA_OF_MEMBERS] || sorted_set_last(&g->pending)) return UINT64_MAX;
-    return g->used_ms + (g->bytes[KAFKA_OF_OFFSETS] ? KAFKA_OFFSETS_RETENTION_MS : KAFKA_UNUSED_RETENTION_MS);
+    if (!g->bytes[KAFKA_OF_OFFSETS]) return g->used_ms + KAFKA_UNUSED_RETENTION_MS;
+    return g->retention_minutes ? g->used_ms + ((uint64_t)g->retention_minutes * MINUTE_MS) : UINT64_MAX;
+}
+
+/* The timers are only lower bounds, so they can stay. */
+void kafka_groups_lift_former_retention(struct queue_machine *m)
+{
+    CHECK(machine_has(m, SINCE_LASTING_OFFSETS));
+    for (size_t i = 0; i < m->kafka->group_count; i++) m->kafka->timers[i]->retention_minutes = 0;
 }
 
 bool kafka_group_fits(const struct kafka_group *g, enum kafka_account account, int64_t growth)

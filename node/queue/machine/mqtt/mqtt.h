@@ -23,6 +23,9 @@ void mqtt_queue_dropped(struct queue *q);
 bool mqtt_take_departure(struct queue_machine *m, struct queue *q, struct slice details, struct effects *effects);
 /* Returns how long the queue of a shared subscription is kept without consumers, or MQTT_NEVER_EXPIRES. */
 uint32_t mqtt_share_expiry_s(const struct queue *q);
+/* Lets the sessions and shared subscriptions last for ever that have the default expiry of version 1.2 and before. Call it when
+ * the group reaches the state version of 1.3. */
+void mqtt_lift_former_expiry(struct queue_machine *m);
 /* Counts an MQTT publish that becomes pending, or ceases to be. Ignores other kinds. */
 void mqtt_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending);
 

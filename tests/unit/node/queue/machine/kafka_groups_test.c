@@ -1,11 +1,13 @@
 /* Kafka's consumer groups. A reply is heard as "PORT:ok ERROR GENERATION". Each restart() also compares the digests. */
 #include "base/random.h"
 #include "node/queue/machine/kafka/private.h"
-#include "tests/unit/node/queue/machine/bench.h"
+#include "tests/unit/node/queue/machine/accounting.h"
 
 enum { VHOST_ID = 5, STREAM = 7, SESSION_MS = 1000, REBALANCE_MS = 3000 };
 
 /* The member is named after its port unless `c` names it. Closes `data`, which may be NULL. */
+enum { FORMER_RETENTION_MS = KAFKA_FORMER_RETENTION_MINUTES * 60000 };
+
 static void ask(struct bench *b, unsigned port, struct command_kafka_group c, struct buf *data)
 {
     char id = (char)('0' + port);
@@ -250,8 +252,26 @@ static void a_promotion_keeps_only_the_offsets(void **state)
     queue_machine_promote(b->queues, &(struct promotion){.is_fork = true, .is_recovery = true, .fork_id = 1});
     commit(b, 1, 2, 20);
     hears(b, "1:ok 25 3");
-    pass(b, KAFKA_OFFSETS_RETENTION_MS - 1);
+    pass(b, FORMER_RETENTION_MS - 1);
     assert_int_equal(committed(b), 10);
+    pass(b, 1);
+    assert_int_equal(committed(b), -1);
+}
+
+static void from_version_1_3_on_offsets_expire_only_on_request(void **state)
+{
+    struct bench *b = *state;
+    commit(b, 1, -1, 10);
+    pass(b, FORMER_RETENTION_MS - 1);
+    command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .version_1_3 = true});
+    end_system(b);
+    pass(b, UINT64_C(100) * FORMER_RETENTION_MS);
+    restart(b);
+    assert_int_equal(committed(b), 10);
+    ask_offset(b, 1, (struct command_kafka_group){KAFKA_GROUP_OP_COMMIT, .generation = -1, .retention_minutes = 2}, 20);
+    restart(b);
+    pass(b, 119999);
+    assert_int_equal(committed(b), 20);
     pass(b, 1);
     assert_int_equal(committed(b), -1);
 }
@@ -263,11 +283,11 @@ static void downtime_does_not_expire_offsets(void **state)
     b->wall.ms = UINT64_C(1700000000000);
     for (int i = 0; i < 5; i++) {
         b->wall.after_outage = i == 2;
-        b->wall.ms += CLOCK_CONFIRM_LONG_MS + (b->wall.after_outage ? KAFKA_OFFSETS_RETENTION_MS : 0);
+        b->wall.ms += CLOCK_CONFIRM_LONG_MS + (b->wall.after_outage ? FORMER_RETENTION_MS : 0);
         pass(b, CLOCK_CONFIRM_LONG_MS);
         b->now_ms = b->queues->now_ms;
     }
-    assert_true(b->now_ms > KAFKA_OFFSETS_RETENTION_MS);
+    assert_true(b->now_ms > FORMER_RETENTION_MS);
     assert_int_equal(committed(b), 10);
 }
 
@@ -398,6 +418,7 @@ int main(void)
         BENCH_TEST(a_static_leader_that_can_skip_is_told_the_members),
         BENCH_TEST(a_promotion_keeps_only_the_offsets),
         BENCH_TEST(downtime_does_not_expire_offsets),
+        BENCH_TEST(from_version_1_3_on_offsets_expire_only_on_request),
         BENCH_TEST(offsets_are_deleted_with_their_stream_or_vhost),
         BENCH_TEST(a_vhost_uses_up_only_its_own_groups),
         BENCH_TEST(a_lack_of_memory_refuses_only_the_new_groups_of_a_large_vhost),

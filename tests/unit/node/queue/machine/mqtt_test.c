@@ -307,6 +307,30 @@ static void a_shared_queue_stays_for_its_longest_member(void **state)
     hears(b, "unused q7");
 }
 
+static void the_upgrade_lifts_only_the_former_default_expiry(void **state)
+{
+    enum { DAY_S = 86400, SHARED = QUEUE + 1 };
+    struct bench *b = *state;
+    struct queue_settings shared = plain_settings();
+    shared.auto_delete = true;
+    declare_auto_delete(b);
+    configure(b, SHARED, shared);
+    connect_as(b, 1, (struct command_mqtt){.expiry_s = DAY_S}, NULL);
+    consume(b, 1);
+    attach(b, 1, SHARED, 2, 0);
+    ask(b, 1, (struct command_mqtt){.op = MQTT_OP_SHARE, .queue = SHARED, .number = 1, .expiry_s = DAY_S});
+    connect_as(b, 2, (struct command_mqtt){.name = slice_str("b"), .expiry_s = DAY_S + 1}, NULL);
+    close_port(b, 1);
+    close_port(b, 2);
+    command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .version_1_3 = true});
+    end_system(b);
+    restart(b);
+    assert_int_equal(figures(b).mqtt_sessions, 2);
+    pass(b, UINT64_C(3000) * DAY_S);
+    hears(b, "");
+    assert_int_equal(figures(b).mqtt_sessions, 1);
+}
+
 static void a_shared_queue_ends_with_the_last_of_many_members(void **state)
 {
     enum { MEMBERS = 3000 };
@@ -530,6 +554,7 @@ int main(void)
         BENCH_TEST(the_id_of_a_purged_message_is_released),
         BENCH_TEST(a_shared_queue_ends_with_the_last_of_many_members),
         BENCH_TEST(a_shared_queue_stays_for_its_longest_member),
+        BENCH_TEST(the_upgrade_lifts_only_the_former_default_expiry),
         BENCH_TEST(an_older_connection_cannot_withdraw_a_member),
         BENCH_TEST(a_connect_at_a_limit_only_replaces_a_connection_of_its_user),
         BENCH_TEST(a_departure_withdraws_only_the_session_that_ended),
