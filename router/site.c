@@ -8,6 +8,7 @@
 #include "router/recreation_internal.h"
 #include "router/retention_upgrade.h"
 #include "router/shovel_sources.h"
+#include "router/skipped_ids.h"
 
 enum {
     FLAG_HAS_STANDBY = 1,
@@ -133,6 +134,8 @@ static void begin_recovery(struct topology *t, struct site_recovery *recovery)
 {
     if (recovery->includes_meta_group) {
         uint64_t *firsts = recovery->first_lost_queues;
+        uint64_t oldest = firsts[SITE_RECOVERIES_KEPT - 1];
+        if (oldest) skipped_ids_keep(t, oldest, oldest + least_skipped_ids - 1);
         memmove(firsts + 1, firsts, (SITE_RECOVERIES_KEPT - 1) * sizeof *firsts);
         firsts[0] = t->last_queue_id + 1;
         recreation_renew_unused_spares(t);

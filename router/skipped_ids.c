@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "router/internal_state.h"
+#include "router/members.h"
 #include "router/site.h"
 #include "router/topology_internal.h"
 
@@ -22,23 +23,67 @@ struct topology_command skipped_ids_command(uint64_t history, uint64_t in_use)
     return (struct topology_command){.type = TOPOLOGY_SKIP_IDS, .connection = history, .queue_id = in_use};
 }
 
+/* Returns the index of the first range, from the second on, between which and its predecessor no queue exists, or else 1. */
+static size_t find_empty_gap(const struct topology *t, const json_t *bounds)
+{
+    uint64_t cursor = 0;
+    const struct queue_record *queue = topology_next_queue(t, &cursor); /* The IDs rise. */
+    for (size_t range = 1; 2 * range < json_array_size(bounds); range++) {
+        while (queue && queue->id <= bound_at(bounds, (2 * range) - 1)) queue = topology_next_queue(t, &cursor);
+        if (!queue || queue->id >= bound_at(bounds, 2 * range)) return range;
+    }
+    return 1;
+}
+
+/* A forgotten range would have its queues deleted. A deleted queue between two joined ranges is at worst kept as nameless. */
+static void store(struct topology *t, json_t *bounds)
+{
+    if (json_array_size(bounds) / 2 > SKIPPED_RANGES_MAX) {
+        size_t at = topology_level(t) >= LEVEL_OF_VERSION_1_3 ? (2 * find_empty_gap(t, bounds)) - 1 : 0;
+        json_array_remove(bounds, at);
+        json_array_remove(bounds, at);
+    }
+    struct buf text = {0};
+    for (size_t i = 0; i < json_array_size(bounds); i++) buf_printf(&text, "%c%" PRIu64, i ? ',' : '[', bound_at(bounds, i));
+    buf_put_u8(&text, ']');
+    registry_put(t, &(struct registry_item){
+                        .kind = REGISTRY_GLOBAL_PARAMETER, .name = slice_str(ITEM_NAME), .value = buf_slice(&text)});
+    buf_close(&text);
+}
+
+/* Adds a range that overlaps no other. One that continues its predecessor lengthens that. */
+static void add_range(struct topology *t, uint64_t first, uint64_t last)
+{
+    json_t *bounds = internal_state_json(t, ITEM_NAME);
+    size_t at = json_array_size(bounds) / 2 * 2;
+    if (!at) {
+        json_decref(bounds);
+        bounds = json_array();
+    }
+    while (at && bound_at(bounds, at - 2) > first) at -= 2;
+    if (at && bound_at(bounds, at - 1) + 1 == first) {
+        json_array_set_new(bounds, at - 1, json_integer((json_int_t)last));
+    } else if (!at || bound_at(bounds, at - 1) < first) { /* Otherwise two joined ranges include it. */
+        json_array_insert_new(bounds, at, json_integer((json_int_t)first));
+        json_array_insert_new(bounds, at + 1, json_integer((json_int_t)last));
+    }
+    store(t, bounds);
+    json_decref(bounds);
+}
+
 void skipped_ids_apply(struct topology *t, const struct topology_command *c)
 {
     uint64_t first = t->last_queue_id + 1;
     uint64_t from = c->queue_id > first ? c->queue_id : first;
     if (from >= SKIP_END) return;
-    json_t *bounds = internal_state_json(t, ITEM_NAME);
-    size_t count = json_array_size(bounds) / 2;
-    struct buf text = {0};
-    if (count && bound_at(bounds, (2 * count) - 1) == t->last_queue_id) first = bound_at(bounds, 2 * --count);
     t->last_queue_id = from + (hash_u64(c->connection) % SKIP_SPREAD);
-    buf_put_u8(&text, '[');
-    for (size_t i = count >= SKIPPED_RANGES_MAX ? 2 : 0; i < 2 * count; i++) buf_printf(&text, "%" PRIu64 ",", bound_at(bounds, i));
-    buf_printf(&text, "%" PRIu64 ",%" PRIu64 "]", first, t->last_queue_id);
-    registry_put(t, &(struct registry_item){
-                        .kind = REGISTRY_GLOBAL_PARAMETER, .name = slice_str(ITEM_NAME), .value = buf_slice(&text)});
-    buf_close(&text);
-    json_decref(bounds);
+    add_range(t, first, t->last_queue_id);
+}
+
+void skipped_ids_keep(struct topology *t, uint64_t first, uint64_t last)
+{
+    CHECK(first <= last);
+    if (topology_level(t) >= LEVEL_OF_VERSION_1_3) add_range(t, first, last);
 }
 
 bool skipped_ids_include(const struct topology *t, uint64_t queue)

@@ -10,13 +10,16 @@
 
 #include "router/topology.h"
 
-enum { SKIPPED_RANGES_MAX = 1024 /* Beyond this number, the oldest range is forgotten. A restart adds at most one. */ };
+/* Beyond this number, two ranges are joined. Before feature level 16, the oldest was forgotten. A restart adds at most one. */
+enum { SKIPPED_RANGES_MAX = 1024 };
 
 /* Returns the command that continues the IDs far beyond both the last one and `in_use`. The `history` of the proposer decides
  * how far, so that two histories with one parent differ. */
 struct topology_command skipped_ids_command(uint64_t history, uint64_t in_use);
 /* Carries that command out. */
 void skipped_ids_apply(struct topology *t, const struct topology_command *c);
+/* Remembers IDs that a forced recovery has skipped, when the site no longer does. Does nothing before feature level 16. */
+void skipped_ids_keep(struct topology *t, uint64_t first, uint64_t last);
 /* Returns true if this topology has skipped the ID, with that command or in a forced recovery. */
 bool skipped_ids_include(const struct topology *t, uint64_t queue);
 

@@ -93,3 +93,7 @@ def test_truncated_end_of_a_log(tmp_path: pathlib.Path) -> None:
         on(leader, "set_aside", "export", entry["name"], tmp_path / "export")
         on(others[0], "import_messages", tmp_path / "export")
         check_holds(others[0], "orders", [b"shared", b"later", b"only here"])
+        kit.start(cluster, leader)
+        assert entry["name"] not in on(leader, "set_aside", "prune")
+        assert entry["name"] in on(leader, "set_aside", "prune", "--unconfirmed")
+        assert not (leader.dir / "data" / entry["name"]).exists()

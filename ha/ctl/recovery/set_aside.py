@@ -52,7 +52,7 @@ def describe(entries: list[Json]) -> str:
     if len(listed) < len(entries):     # Ordinary failovers leave many of these, and their publishers have sent the messages again.
         parts.append(f"warrenctl set_aside lists {plural(len(entries) - len(listed), 'truncated log')}, as failovers leave them. "
                      "If you have reverted nodes to snapshots, those from after the revert may have confirmed messages, so export "
-                     "them. Otherwise they need no action.")
+                     "them. Otherwise `warrenctl set_aside prune --unconfirmed` frees their space.")
     return "\n\n".join(parts)
 
 
@@ -203,11 +203,14 @@ def _prune(call: Call) -> Report:
     found = _fetch(call)
     if found.get("is_stopped"):
         raise Failure(f"{found['node']} is stopped, so the cluster cannot be asked whether it needs this data. Start the node")
-    names = [entry["name"] for entry in found["entries"] if entry["node"] == found["node"] and entry["cluster_lacks"] == "nothing"]
+    verdicts = ("nothing", "unconfirmed") if call.option("unconfirmed") else ("nothing",)
+    entries = [entry for entry in found["entries"] if entry["node"] == found["node"] and entry["cluster_lacks"] in verdicts]
+    names = [entry["name"] for entry in entries]
     if call.option("dry-run"):
         return Report(f"These would be deleted on {found['node']}: {', '.join(names) or 'none'}.", {"result": "ok", "names": names})
-    for name in names:
-        call.api.delete(f"{path_of('cluster', 'set-aside', found['node'])}?{urllib.parse.urlencode({'name': name})}")
+    for entry in entries:
+        query = urllib.parse.urlencode({"name": entry["name"], "discard_messages": json.dumps(entry["cluster_lacks"] == "unconfirmed")})
+        call.api.delete(f"{path_of('cluster', 'set-aside', found['node'])}?{query}")
     return Report(f"Deleted on {found['node']}: {', '.join(names) or 'none'}.", {"result": "ok", "names": names})
 
 
@@ -219,16 +222,18 @@ def _check(call: Call) -> None:
         raise BadUsage("not enough arguments." if len(call.words) < wanted else "too many arguments.")
 
 
-@command("set_aside", "[list | export <name> <file> [--names-from <folder>] | delete <name> [--discard-messages] | prune] [--offline]",
+@command("set_aside",
+         "[list | export <name> <file> [--names-from <folder>] | delete <name> [--discard-messages] | prune [--unconfirmed]] [--offline]",
          "Lists, exports or deletes the data that nodes have set aside in a recovery, a rejoin or a reset",
-         "Cluster", OWN, words=(0, 3), switches={"discard-messages": bool, "names-from": str}, check=_check, explains=True,
-         default_timeout=300.0,
+         "Cluster", OWN, words=(0, 3), switches={"discard-messages": bool, "names-from": str, "unconfirmed": bool}, check=_check,
+         explains=True, default_timeout=300.0,
          details=[("list", "show the entries of all running nodes. `cluster_lacks` says whether the cluster may need one"),
                   ("export", "on the entry's machine, write the replicas of which the cluster may lack messages into a new file"),
                   ("delete", "delete an entry of the node, unless it may have the last copy of a message"),
                   ("prune", "delete all entries of the node of which the cluster lacks nothing"),
                   ("--names-from <folder>", "take the names of the queues from this replica of Raft group 0"),
                   ("--discard-messages", "delete the entry even then"),
+                  ("--unconfirmed", "also prune the ends of logs that failovers have left. Export them first if nodes were reverted"),
                   ("--offline", "read the entries of the stopped node on this machine. This is the default if it does not answer")],
          examples=[("set_aside export damaged-1 saved.jsonl", "save the messages for import_messages"),
                    ("set_aside delete retired/3-4259841", "free the space of a replica that the cluster does not need")])

@@ -120,9 +120,6 @@ static void run_round(struct set_aside_watch *w)
         pthread_mutex_unlock(&w->lock);
         continues = next && examine(w, next);
     }
-    size_t deleted = aside_delete_oldest_truncated(entries);
-    if (deleted)
-        logger_printf(node_settings(w->http->params.node)->logger, LOG_INFO, -1, "node truncated_logs_deleted count=%zu", deleted);
     if (!http_is_interrupted(w->http)) {
         aside_nameless_append(w->http->params.node, entries);
         set_aside_judge(w->http, entries);

@@ -153,21 +153,6 @@ static bool is_truncated(const json_t *entry)
     return slice_is(slice_json(json_object_get(entry, "reason")), set_aside_reason_name(SET_ASIDE_TRUNCATED));
 }
 
-size_t aside_delete_oldest_truncated(json_t *entries)
-{
-    size_t before = json_array_size(entries);
-    uint64_t count = 0;
-    uint64_t bytes = 0;
-    for (size_t i = json_array_size(entries); i--;) {
-        const json_t *entry = json_array_get(entries, i);
-        if (!is_truncated(entry)) continue;
-        bool is_beyond = count++ >= ASIDE_TRUNCATED_MAX || bytes >= ASIDE_TRUNCATED_BYTES_MAX;
-        bytes += json_get_u64(entry, "bytes");
-        if (is_beyond && !aside_delete(entry, &(struct err){0})) json_array_remove(entries, i);
-    }
-    return before - json_array_size(entries);
-}
-
 /* --- judging --- */
 
 /* An entry gets the highest of these that one of its replicas has. */

@@ -30,13 +30,6 @@ uint64_t folder_bytes(const char *folder, bool (*includes)(const char *name));
 /* Deletes the folder of an entry. It follows no symbolic link, and enters no other file system. */
 int aside_delete(const json_t *entry, struct err *err);
 
-/* Ordinary failovers leave entries with the reason "truncated", so a node keeps only the newest. */
-enum { ASIDE_TRUNCATED_MAX = 256, ASIDE_TRUNCATED_BYTES_MAX = 1 << 30 };
-
-/* Deletes each such entry whose successors reach one of these bounds, and removes it from `entries`, which have been examined.
- * Returns their number. */
-size_t aside_delete_oldest_truncated(json_t *entries);
-
 /* Reads the folder of an entry, and returns its `bytes` and `replicas`. It changes nothing. Damaged data can fail an
  * assertion, so a running node calls it in a process of its own.
  *

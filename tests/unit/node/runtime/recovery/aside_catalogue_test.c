@@ -44,24 +44,8 @@ static void verdicts(void **state)
     }
 }
 
-static void only_the_oldest_truncated_entries_are_deleted(void **state)
-{
-    static const char *const format = "{s:s, s:s, s:i}";
-    json_t *entries = json_array();
-    (void)state;
-    for (int i = 0; i < ASIDE_TRUNCATED_MAX + 2; i++)
-        json_array_append_new(entries, json_pack(format, "reason", i ? "truncated" : "overruled", "path", "no such entry", "bytes", 1));
-    assert_int_equal(aside_delete_oldest_truncated(entries), 1);
-    assert_int_equal(json_array_size(entries), ASIDE_TRUNCATED_MAX + 1);
-    json_array_append_new(entries, json_pack(format, "reason", "truncated", "path", "no such entry", "bytes", ASIDE_TRUNCATED_BYTES_MAX));
-    aside_delete_oldest_truncated(entries);
-    assert_int_equal(json_array_size(entries), 2);
-    assert_string_equal(json_string_value(json_object_get(json_array_get(entries, 0), "reason")), "overruled");
-    json_decref(entries);
-}
-
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(verdicts), cmocka_unit_test(only_the_oldest_truncated_entries_are_deleted)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(verdicts)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
