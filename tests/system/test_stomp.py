@@ -60,7 +60,7 @@ def acknowledgements(node):
 
 
 def topics(node):
-    client, durable = logged_in(node), {"id": "app", "destination": "/topic/news.*", "durable": "true", "auto-delete": "false"}
+    client, durable = logged_in(node), {"id": "app", "destination": "/topic/news.*", "durable": "true"}
     before = set(queues(node))
     client.call("SUBSCRIBE", durable)
     client.call("SUBSCRIBE", {"id": "passing", "destination": "/exchange/amq.topic/#"})

@@ -31,7 +31,7 @@ static void read_flags(const struct stomp_frame *f, uint8_t kind, struct queue_r
     bool persistent = slice_is(f->command, "SEND") || stomp_header_bool(f, "persistent", true);
     bool shared = kind == STOMP_TO_TOPIC && stomp_header(f, "x-queue-name").data;
     request->durable = kind == STOMP_TO_QUEUE ? stomp_header_bool(f, "durable", persistent) : stomp_is_durable(f);
-    request->auto_delete = stomp_header_bool(f, "auto-delete", kind != STOMP_TO_QUEUE || !request->durable);
+    request->auto_delete = stomp_header_bool(f, "auto-delete", !request->durable);
     request->exclusive = stomp_header_bool(f, "exclusive", !request->durable && !shared);
 }
 
@@ -53,9 +53,10 @@ enum stomp_progress stomp_declare(struct stomp_session *s, const struct stomp_fr
     read_flags(f, kind, &request);
     bool described = s->table.size || stomp_header(f, "durable").data || stomp_header(f, "auto-delete").data ||
                      stomp_header(f, "exclusive").data;
-    const struct queue_record *existing = kind == STOMP_TO_QUEUE ? access_find_queue(&s->principal, name) : NULL;
+    const struct queue_record *existing = access_find_queue(&s->principal, name);
+    if (existing && kind != STOMP_TO_QUEUE && !stomp_header(f, "auto-delete").data) request.auto_delete = existing->auto_delete;
     /* A client that only names a queue need not know how another client has declared it. */
-    if (existing && (!described || stomp_has_declared(s, name))) {
+    if (existing && kind == STOMP_TO_QUEUE && (!described || stomp_has_declared(s, name))) {
         request.durable = existing->durable;
         request.auto_delete = existing->auto_delete;
         request.exclusive = existing->exclusive && existing->owner == s->principal.connection;

@@ -73,8 +73,8 @@ static enum rule_result plan_queue(const struct attaching *a, struct slice argum
     struct queue_request request = {
         .name = amqp10_name_slice(&a->link->queue_name), .arguments = arguments, .keep_line_breaks = true};
     if (request.name.size) {
-        /* The terminus of a JMS queue is never durable, but its persistent messages must survive a restart. */
-        request.durable = a->node.durable || amqp10_attach_names_jms_queue(a);
+        /* A terminus is not durable by default, which says nothing about the queue behind it. */
+        request.durable = true;
         return declare_queue(p, &request, plan, refusal);
     }
     if (is_source && a->node.dynamic && amqp10_symbols_have(a->node.capabilities, "rabbitmq:volatile-queue")) {
