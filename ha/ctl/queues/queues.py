@@ -46,7 +46,7 @@ def delete_banner(call):
          words=(1, 1),
          switches={"if-empty": bool, "if-unused": bool, "force": bool}, letters={"e": "if-empty", "u": "if-unused"},
          banner=delete_banner,
-         details=[("--if-empty", "delete the queue if it is empty (has no ready messages and, in a quorum queue, no unacknowledged ones)"),
+         details=[("--if-empty", "delete the queue if it is empty (has no ready, unacknowledged or delayed messages)"),
                   ("--if-unused", "delete the queue only if it has no consumers")])
 def delete_queue(call):
     queue = queue_of(call, call.words[0], USAGE, "Queue not found")

@@ -6,7 +6,12 @@
 #include "node/queue/machine/kafka_groups.h"
 #include "node/queue/port/fetched_streams.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/readers.h"
 #include "router/kafka_topic.h"
+#include "router/members.h"
+
+/* In the place of a Raft group: the report is about a shard's readers in other protocols. From feature level 16 on. */
+#define OTHER_READERS UINT32_MAX
 
 enum {
     CHECK_MS = 50,
@@ -29,10 +34,12 @@ struct report {
     struct report_source source;
     struct buf counts; /* pairs of varints: a stream's ID and its consumers. It is never empty. */
     uint64_t expires_ms;
+    bool is_own;
 };
 
 struct stream_consumers {
     uint64_t fetching, assigned;
+    uint64_t other_readers; /* on other shards */
 };
 
 /* What this shard has reported last about one source. */
@@ -45,6 +52,7 @@ struct kafka_consumers {
     struct map_u64 reports; /* struct report, by key_of(), including this shard's own */
     struct map_u64 streams; /* struct stream_consumers */
     struct own_report *own; /* by Raft group. The first is about the connections. */
+    struct own_report own_readers;
     uint64_t check_at_ms;
 };
 
@@ -55,6 +63,19 @@ uint64_t kafka_consumers_of_stream(const struct broker *b, uint64_t stream)
     const struct stream_consumers *c = map_u64_get(&b->ports->kafka_consumers->streams, stream);
     if (!c) return 0;
     return c->fetching > c->assigned ? c->fetching : c->assigned;
+}
+
+static void cross_out(void *wanted, uint64_t stream)
+{
+    if (*(uint64_t *)wanted == stream) *(uint64_t *)wanted = 0;
+}
+
+/* A client can cancel its consumer and delete the stream in one turn, so this shard's own report would be too old. */
+bool stream_has_consumers(const struct broker *b, uint64_t stream)
+{
+    uint64_t wanted = stream;
+    readers_visit_followed(b, cross_out, &wanted);
+    return !wanted || map_u64_get(&b->ports->kafka_consumers->streams, stream);
 }
 
 static bool leads(const struct broker *b, uint32_t group)
@@ -74,14 +95,17 @@ uint64_t kafka_consumers_of_led_streams(const struct broker *b)
 
 static void apply_counts(struct kafka_consumers *all, const struct report *report, bool adds)
 {
+    bool is_of_readers = report->source.group == OTHER_READERS;
+    if (is_of_readers && report->is_own) return;
     for (struct reader r = reader_of(buf_slice(&report->counts)); reader_left(&r);) {
         uint64_t stream = reader_varint(&r), count = reader_varint(&r);
         if (r.failed) return;
         struct stream_consumers *c = map_u64_get(&all->streams, stream);
         if (!c) map_u64_set(&all->streams, stream, c = mem_zalloc(sizeof *c));
         uint64_t *sum = report->source.group ? &c->assigned : &c->fetching;
+        if (is_of_readers) sum = &c->other_readers;
         *sum = adds ? *sum + count : *sum - count;
-        if (!c->assigned && !c->fetching) mem_free(map_u64_remove(&all->streams, stream));
+        if (!c->assigned && !c->fetching && !c->other_readers) mem_free(map_u64_remove(&all->streams, stream));
     }
 }
 
@@ -112,6 +136,7 @@ static void keep_report(struct broker *b, struct report_source source, struct sl
     if (!counts.size) return;
     report = mem_alloc(sizeof *report);
     *report = (struct report){source, .expires_ms = b->now_ms + KEPT_MS};
+    report->is_own = source.node == b->params.node && source.shard == b->params.shard;
     buf_set(&report->counts, counts);
     map_u64_set(&all->reports, key_of(source), report);
     apply_counts(all, report, true);
@@ -181,6 +206,11 @@ static void add_fetched(void *list, const struct session *session, uint64_t stre
     add_id(list, stream);
 }
 
+static void add_followed(void *list, uint64_t stream)
+{
+    add_id(list, stream);
+}
+
 static void add_assigned(void *arg, const struct kafka_group *group, const struct kafka_group_stat *stat)
 {
     struct id_list *list = arg;
@@ -228,12 +258,13 @@ static void report_if_due(struct broker *b, struct report_source source, const s
                           uint64_t version)
 {
     struct kafka_consumers *all = b->ports->kafka_consumers;
-    struct own_report *own = &all->own[source.group];
+    struct own_report *own = source.group == OTHER_READERS ? &all->own_readers : &all->own[source.group];
     bool is_repeat = b->now_ms >= own->repeat_at_ms;
     if (b->now_ms < own->paused_until_ms || (version == own->version && !is_repeat)) return;
     struct id_list list = {b->params.topology};
     struct buf counts = {0};
-    if (!machine) fetched_streams_visit_all(b, add_fetched, &list);
+    if (source.group == OTHER_READERS) readers_visit_followed(b, add_followed, &list);
+    else if (!machine) fetched_streams_visit_all(b, add_fetched, &list);
     else if (version) queue_machine_visit_kafka_groups(machine, add_assigned, &list);
     encode_counts(&list, &counts);
     const struct report *last = map_u64_get(&all->reports, key_of(source));
@@ -250,6 +281,8 @@ void kafka_consumers_turn(struct broker *b, struct queue_machine *(*machine_of)(
 {
     struct kafka_consumers *all = b->ports->kafka_consumers;
     report_if_due(b, (struct report_source){0, b->params.node, b->params.shard}, NULL, fetched_streams_version(b));
+    if (topology_level(b->params.topology) >= LEVEL_OF_VERSION_1_3)
+        report_if_due(b, (struct report_source){OTHER_READERS, b->params.node, b->params.shard}, NULL, readers_followers_version(b));
     if (b->now_ms < all->check_at_ms) return;
     all->check_at_ms = b->now_ms + CHECK_MS;
     for (uint32_t group = 1; group < b->params.group_count; group++) {
@@ -264,6 +297,7 @@ void kafka_consumers_node_up(struct broker *b)
 {
     struct kafka_consumers *all = b->ports->kafka_consumers;
     for (uint32_t group = 0; group < b->params.group_count; group++) all->own[group].repeat_at_ms = 0;
+    all->own_readers.repeat_at_ms = 0;
 }
 
 /* --- Lifecycle --- */

@@ -5,6 +5,8 @@
  * leader of each Raft group reports the partitions that are assigned to its members. Most consumers are in both
  * reports, so the higher count applies. It is a moment old, like the counts of connections.
  *
+ * The readers of other protocols change no replicated state either. They are reported in the same way, but only for `if-unused`.
+ *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_KAFKA_CONSUMERS_H
 #define WARREN_NODE_QUEUE_PORT_KAFKA_CONSUMERS_H
@@ -15,6 +17,9 @@ struct queue_machine;
 
 /* Returns the number of the stream's Kafka consumers. It is 0 for other queues. */
 uint64_t kafka_consumers_of_stream(const struct broker *b, uint64_t stream);
+
+/* Returns whether a consumer of any protocol reads the stream, or the copies that a queue keeps for replay. */
+bool stream_has_consumers(const struct broker *b, uint64_t stream);
 
 /* Returns the sum over the streams whose Raft groups this shard leads. */
 uint64_t kafka_consumers_of_led_streams(const struct broker *b);

@@ -268,6 +268,7 @@ enum question_kind {
     QUESTION_HOUSEKEEPING, /* a change nobody waits for */
     QUESTION_SEEK,         /* where a reader of a log begins */
     QUESTION_RECALL,       /* what a log keeps under a name */
+    QUESTION_SCHEDULED,    /* before a conditional delete: whether delayed messages wait */
     QUESTION_JOIN,         /* a reader comes to its team */
     QUESTION_MQTT,         /* node/queue/machine/mqtt_command.h */
     QUESTION_KAFKA_GROUP,  /* node/queue/machine/kafka_group_command.h */
@@ -293,6 +294,7 @@ struct question {
     uint64_t queue_id;
     uint32_t group;
     uint64_t deleted_messages;
+    uint8_t delete_flags;
     bool deletes_anyway;                                           /* a delete without if-unused and if-empty */
     bool dead_letters;                                             /* Its queue has a dead-letter exchange. */
     uint8_t kafka_op;                                              /* Of a request about a Kafka group. */

@@ -1,5 +1,6 @@
 /* Questions: what a channel asked and waits for. A change of a queue has two halves, one at the meta group and one at
  * the queue's group; the answer is given when both are done. */
+#include "node/queue/machine/scheduled.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/port_internal.h"
 #include "router/members.h"
@@ -213,6 +214,37 @@ static void delete_in_group(struct question *q, uint8_t flags)
     question_on(q, p);
 }
 
+/* Returns false if the cluster cannot be asked yet. */
+static bool ask_for_scheduled(struct question *q, const struct command_scheduled *c)
+{
+    const struct topology *t = q->broker->params.topology;
+    if (topology_level(t) < LEVEL_OF_VERSION_1_3) return false;
+    struct port *p = channel_port(q->channel, topology_home_group(t, c->vhost, c->exchange));
+    q->kind = QUESTION_SCHEDULED;
+    command_scheduled_encode(port_write(p), c);
+    question_on(q, p);
+    return true;
+}
+
+static void scheduled_replied(struct question *q, const struct effect *e)
+{
+    struct topology_command c;
+    char text[TOPOLOGY_TEXT_MAX] = "";
+    if (e->code == REPLY_OK && q->change_type == TOPOLOGY_QUEUE_DELETE) {
+        delete_in_group(q, q->delete_flags);
+        return;
+    }
+    if (e->code == REPLY_OK) {
+        question_change_again(q);
+        return;
+    }
+    CHECK(topology_command_decode(buf_slice(&q->command), &c));
+    if (c.type == TOPOLOGY_EXCHANGE_DELETE)
+        snprintf(text, sizeof text, "PRECONDITION_FAILED - exchange '%.*s' in vhost '%.*s' in use: it holds delayed messages",
+                 (int)c.name.size, (const char *)c.name.data, (int)c.vhost.size, (const char *)c.vhost.data);
+    touch_and_answer(q, &(struct backend_reply){.reply_code = 406, .code = text[0] ? REPLY_REFUSED : e->code, .text = slice_str(text)});
+}
+
 /* A delete happens when the topology lets go of the queue: to others it is there before, and not after. Then its group
  * empties it, and says how many messages it had. Under a condition it is the group that decides, and comes first. */
 void question_change(struct broker *b, struct backend_channel *c, const struct topology_command *command,
@@ -222,6 +254,9 @@ void question_change(struct broker *b, struct backend_channel *c, const struct t
     events_expect_change(q, command);
     q->change_type = command->type;
     topology_command_encode(&q->command, command);
+    if (command->type == TOPOLOGY_EXCHANGE_DELETE && command->if_unused &&
+        ask_for_scheduled(q, &(struct command_scheduled){.vhost = command->vhost, .exchange = command->name}))
+        return;
     const struct queue_record *record = NULL;
     if (command->type == TOPOLOGY_QUEUE_DELETE)
         record = topology_queue(b->params.topology, command->vhost, command->name);
@@ -231,7 +266,7 @@ void question_change(struct broker *b, struct backend_channel *c, const struct t
         send_change(q, b); /* the topology answers alone */
         return;
     }
-    if ((delete_flags & DELETE_IF_UNUSED) && kafka_consumers_of_stream(b, record->id)) {
+    if ((delete_flags & DELETE_IF_UNUSED) && stream_has_consumers(b, record->id)) {
         touch_and_answer(q, &(struct backend_reply){.reply_code = 406, .code = REPLY_IN_USE});
         return;
     }
@@ -241,8 +276,10 @@ void question_change(struct broker *b, struct backend_channel *c, const struct t
     struct queue_settings arguments;
     q->dead_letters =
         policy_queue_arguments(b->params.topology, record, &arguments) && arguments.has_dead_letter_exchange;
+    q->delete_flags = delete_flags;
+    struct command_scheduled scheduled = {.vhost = record->vhost, .queue = record->name};
     if (q->deletes_anyway) send_change(q, b);
-    else delete_in_group(q, delete_flags);
+    else if (!(delete_flags & DELETE_IF_EMPTY) || !ask_for_scheduled(q, &scheduled)) delete_in_group(q, delete_flags);
 }
 
 /* An auto-delete queue may be about to go with a consumer that is not missed yet; the client that declares it shall find
@@ -484,6 +521,9 @@ void question_replied(struct question *q, const struct effect *e)
         return;
     case QUESTION_DELETE:
         delete_replied(q, b, e);
+        return;
+    case QUESTION_SCHEDULED:
+        scheduled_replied(q, e);
         return;
     case QUESTION_HOUSEKEEPING:
         if (e->code == REPLY_OK) events_replied(q, &(struct backend_reply){.created = change_has_created(e->result)});

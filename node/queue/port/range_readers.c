@@ -146,7 +146,7 @@ void reader_found(struct backend_channel *c, uint32_t id, bool there, uint64_t o
     if (!r || !there) return;
     r->offset = offset;
     r->not_before_ms = ms;
-    r->base.followed_queue = r->what.queue;
+    reader_follow(&r->base, r->what.queue);
     read_on(r);
 }
 

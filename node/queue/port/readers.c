@@ -26,6 +26,7 @@ struct readers {
     unsigned counted_pages;
     uint64_t channels; /* that have readers */
     uint32_t counter;
+    uint64_t followers_version;
 };
 
 static struct readers *registry_of(const struct client_reader *r)
@@ -82,8 +83,28 @@ void *reader_open(struct backend_channel *c, const struct reader_kind *kind, uin
     return r;
 }
 
+void reader_follow(struct client_reader *r, uint64_t queue)
+{
+    r->followed_queue = queue;
+    registry_of(r)->followers_version++;
+}
+
+uint64_t readers_followers_version(const struct broker *b)
+{
+    return b->ports->readers->followers_version;
+}
+
+void readers_visit_followed(const struct broker *b, void (*visit)(void *arg, uint64_t queue), void *arg)
+{
+    LIST_FOR(&b->ports->readers->all, link) {
+        const struct client_reader *r = LIST_ITEM(link, struct client_reader, link);
+        if (r->followed_queue) visit(arg, r->followed_queue);
+    }
+}
+
 static void destroy(struct client_reader *r)
 {
+    registry_of(r)->followers_version += r->followed_queue != 0;
     move_to(NULL, r);
     list_remove(&r->link);
     map_u64_remove(&registry_of(r)->by_key, r->key);

@@ -52,6 +52,8 @@ struct client_reader {
 /* Registers a zeroed reader of `kind->size` bytes, in the place of any other with this ID. */
 void *reader_open(struct backend_channel *c, const struct reader_kind *kind, uint64_t id, uint32_t group);
 void reader_close(struct client_reader *r);
+/* Makes the reader a consumer of the queue, whose deletion cancels it. */
+void reader_follow(struct client_reader *r, uint64_t queue);
 /* Returns NULL unless the channel has a reader of this kind with that ID. */
 void *reader_find(const struct backend_channel *c, const struct reader_kind *kind, uint64_t id);
 
@@ -74,6 +76,9 @@ void reader_cancel(struct client_reader *r);
 
 /* Calls `visit` for each stream that each client of the shard is reading. */
 void readers_list(struct broker *b, reader_visit visit, void *arg);
+/* Calls `visit` for each reader that follows a queue. The version changes whenever these readers do. */
+void readers_visit_followed(const struct broker *b, void (*visit)(void *arg, uint64_t queue), void *arg);
+uint64_t readers_followers_version(const struct broker *b);
 
 void readers_open(struct broker *b);
 void readers_close(struct broker *b);

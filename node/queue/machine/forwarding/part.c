@@ -1,5 +1,7 @@
 /* The forwarding part, as the core sees it. */
+#include "node/queue/machine/forwarding/awaited.h"
 #include "node/queue/machine/forwarding/private.h"
+#include "node/queue/machine/scheduled.h"
 
 static void open_state(struct queue_machine *m)
 {
@@ -10,6 +12,7 @@ static void open_state(struct queue_machine *m)
     outbox_init(&m->forwarding->outbox);
     tombstones_init(&m->forwarding->tombstones);
     producers_init(&m->forwarding->delay_producers);
+    recall_init(&m->forwarding->awaited);
 }
 
 static void close_state(struct queue_machine *m)
@@ -20,6 +23,7 @@ static void close_state(struct queue_machine *m)
     inbox_close(&m->forwarding->exchange_inbox);
     tombstones_clear(&m->forwarding->tombstones);
     former_routes_clear(m);
+    recall_close(&m->forwarding->awaited);
     CHECK(!m->forwarding->scheduled_count);
     CHECK(!m->forwarding->spill.charged_bytes);
     mem_free(m->forwarding);
@@ -34,7 +38,8 @@ static bool is_pristine(const struct queue_machine *m)
 static bool apply(struct queue_machine *m, struct machine_port *port, const struct command *command, struct part chunk,
                   struct effects *effects)
 {
-    if (port) return false;
+    if (port && command->type == COMMAND_SCHEDULED) awaited_reply(m, port, command, effects);
+    if (port) return command->type == COMMAND_SCHEDULED;
     switch (command->type) {
     case COMMAND_ROUTE:
         outbox_route(m, command, effects);
@@ -178,4 +183,5 @@ const struct machine_part forwarding_part = {
                                    delayed_runs_digest},
     .blocks[BLOCK_SPILL_FLOORS] = {SECTION_SPILL_FLOORS, spill_floors_exist, NULL, spill_floors_restore,
                                    spill_floors_digest},
+    .blocks[BLOCK_AWAITED] = {SECTION_AWAITED, awaited_exist, NULL, awaited_restore, awaited_digest},
 };

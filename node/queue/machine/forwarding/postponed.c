@@ -2,6 +2,7 @@
 #include "base/heap.h"
 #include "node/queue/machine/core/largest.h"
 #include "node/queue/machine/dedup.h"
+#include "node/queue/machine/forwarding/awaited.h"
 #include "node/queue/machine/forwarding/private.h"
 #include "node/queue/machine/transaction_command.h"
 
@@ -55,6 +56,7 @@ void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct 
     largest_note(m, content->size);
     m->unsaved_weight += content->size + MESSAGE_OVERHEAD;
     pending_set_destination(d, vhost, store->exchange);
+    if (!store->exchange.size) awaited_note(m, vhost, content, d->due_ms);
     postponed_insert(m, d);
 }
 

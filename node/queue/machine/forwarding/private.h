@@ -69,6 +69,7 @@ struct forwarding_state {
     struct tombstones tombstones;
     struct delayed_state delayed;
     struct spill_state spill;
+    struct recall awaited; /* awaited.h */
 };
 
 /* Returns whether a replay has made the message. */
