@@ -84,6 +84,8 @@ enum command_type {
     COMMAND_COMPACT = 46, /* compaction.h */
     /* from level 15 on */
     COMMAND_HANDOVER = 47, /* handover.h */
+    /* from ports, from level 16 on */
+    COMMAND_SCHEDULED = 48, /* scheduled.h */
     /* meta group (node/queue/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */

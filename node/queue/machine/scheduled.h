@@ -9,8 +9,6 @@
 
 #include "node/queue/machine/command.h"
 
-enum { COMMAND_SCHEDULED = 55 };
-
 /* All names have at most 255 bytes. */
 struct command_scheduled {
     struct slice vhost;

@@ -1,7 +1,6 @@
 /* The forwarding part, as the core sees it. */
 #include "node/queue/machine/forwarding/awaited.h"
 #include "node/queue/machine/forwarding/private.h"
-#include "node/queue/machine/scheduled.h"
 
 static void open_state(struct queue_machine *m)
 {
