@@ -20,6 +20,10 @@
 enum { DEFAULT_FIRST_RETRY_MS = 1000 };
 
 #define COMPACTION_KEY "compaction-key"
+#define REPLAY_AGE_KEY "replay-age"
+#define REPLAY_BYTES_KEY "replay-bytes"
+#define DEAD_LETTER_EXCHANGE_KEY "dead-letter-exchange"
+#define DEAD_LETTER_ROUTING_KEY "dead-letter-routing-key"
 
 enum target { CLASSIC_QUEUES = 1, QUORUM_QUEUES = 2, STREAMS = 4, EXCHANGES = 8 };
 
@@ -30,6 +34,7 @@ struct policy {
     struct pattern *pattern; /* NULL: it does not compile here, and fits nothing */
     int64_t priority;
     unsigned targets;            /* bits of enum target */
+    unsigned unsuited;           /* the queue types that lack one of its keys in RabbitMQ */
     struct policy *same_pattern; /* only in read_list() */
 };
 
@@ -76,6 +81,30 @@ static bool suits_streams(const struct policy *p)
     return json_object_get(p->definition, "max-length-bytes") != NULL;
 }
 
+/* RabbitMQ passes over a policy that has a key which the queue's type lacks, so its users often have one policy for each type. */
+static unsigned unsuited_types(const json_t *definition)
+{
+    static const struct {
+        const char *key;
+        unsigned lacking;
+    } keys[] = {{"delivery-limit", CLASSIC_QUEUES},
+                {"dead-letter-strategy", CLASSIC_QUEUES},
+                {"max-in-memory-length", CLASSIC_QUEUES},
+                {"max-in-memory-bytes", CLASSIC_QUEUES},
+                {"target-group-size", CLASSIC_QUEUES},
+                {"ha-mode", QUORUM_QUEUES}, /* The other ha- keys require it. */
+                {"max-priority", QUORUM_QUEUES},
+                {"queue-mode", QUORUM_QUEUES},
+                {"queue-master-locator", QUORUM_QUEUES},
+                {"max-age", CLASSIC_QUEUES | QUORUM_QUEUES},
+                {"stream-max-segment-size-bytes", CLASSIC_QUEUES | QUORUM_QUEUES},
+                {"initial-cluster-size", CLASSIC_QUEUES | QUORUM_QUEUES}};
+    unsigned types = 0;
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
+        if (json_object_get(definition, keys[i].key)) types |= keys[i].lacking;
+    return types;
+}
+
 /* Takes a compiled pattern from `earlier` if it can, because compiling costs far more than the rest. */
 static struct pattern *pattern_for(struct slice text, struct map_str *earlier)
 {
@@ -95,6 +124,7 @@ static struct policy decode(const struct registry_item *item, struct map_str *ea
     p.pattern = pattern_for(json_text(p.value, "pattern"), earlier);
     p.priority = json_integer_value(json_object_get(p.value, "priority"));
     p.targets = targets_of(json_text(p.value, "apply-to"));
+    p.unsuited = unsuited_types(p.definition);
     return p;
 }
 
@@ -235,10 +265,62 @@ static struct policy_fallback fallback_of(const struct topology *t, const struct
     for (const struct policy *p = best + 1; p < list->items + list->count; p++) {
         if (!slice_equal(p->item->vhost, stream->vhost)) break;
         if (!suits_streams(p) || !fits(p, stream->name, STREAMS)) continue;
-        bool is_withheld = stream->id && stream->id <= withheld_policy_last_queue(t, p->item);
+        bool is_withheld = stream->id && stream->id <= withheld_policy_last_queue(t, p->item, WITHHELD_FROM_STREAMS);
         return (struct policy_fallback){p->item, is_withheld ? NULL : p->definition};
     }
     return (struct policy_fallback){0};
+}
+
+/* Returns the policy of the same vhost that `p` outranks directly, or NULL. */
+static const struct policy *next_lower(const struct policy_list *list, const struct policy *p)
+{
+    return p + 1 < list->items + list->count && slice_equal(p[1].item->vhost, p->item->vhost) ? p + 1 : NULL;
+}
+
+/* Returns the policy that replaces `best` for queues of this type, or NULL. With the same pattern, it could otherwise never
+ * apply. With another pattern, `best` may well be meant for this queue, because all its keys work in Warren. */
+static const struct policy *twin_for_type(const struct policy_list *list, const struct policy *best, enum target type)
+{
+    if (!(best->targets & best->unsuited & type)) return NULL;
+    for (const struct policy *p = best; (p = next_lower(list, p));)
+        if ((p->targets & ~p->unsuited & type) && slice_equal(json_text(p->value, "pattern"), json_text(best->value, "pattern")))
+            return p;
+    return NULL;
+}
+
+/* `best` may be NULL. */
+static const struct policy *choose_by_type(const struct topology *t, const struct policy_list *list, const struct policy *best,
+                                           const struct queue_record *queue, enum target type)
+{
+    const struct policy *twin = best ? twin_for_type(list, best, type) : NULL;
+    if (!twin || (queue->id && queue->id <= withheld_policy_last_queue(t, twin->item, WITHHELD_FROM_QUEUES))) return best;
+    while (best != twin && ((best->unsuited & type) || !fits(best, queue->name, type))) best++; /* One between them goes first. */
+    return best;
+}
+
+static bool keeps_copies(const struct policy *p)
+{
+    return json_object_get(p->definition, REPLAY_AGE_KEY) || json_object_get(p->definition, REPLAY_BYTES_KEY);
+}
+
+/* Otherwise a policy that says nothing about replay would delete the copies by matching for a moment. The vhost has a policy. */
+static const json_t *replay_definition(const struct policy_list *list, const struct queue_record *queue, enum target type)
+{
+    for (const struct policy *p = &list->items[first_of_vhost(list, queue->vhost)]; p; p = next_lower(list, p))
+        if (keeps_copies(p) && fits(p, queue->name, type)) return p->definition;
+    return NULL;
+}
+
+/* A queue must not discard what RabbitMQ would dead-letter with the same policies. */
+static const json_t *dead_letter_definition(const struct policy_list *list, const struct policy *own,
+                                            const struct queue_record *queue, enum target type)
+{
+    if (!(own->unsuited & type) || json_object_get(own->definition, DEAD_LETTER_EXCHANGE_KEY)) return NULL;
+    if (has_argument(queue, setting_of_key(DEAD_LETTER_EXCHANGE_KEY))) return NULL;
+    for (const struct policy *p = own; (p = next_lower(list, p));)
+        if (!(p->unsuited & type) && fits(p, queue->name, type))
+            return json_object_get(p->definition, DEAD_LETTER_EXCHANGE_KEY) ? p->definition : NULL;
+    return NULL;
 }
 
 /* `queue` is NULL for an exchange. */
@@ -248,9 +330,14 @@ static void match(const struct topology *t, struct slice vhost, struct slice nam
     const struct policies *p = policies_of(t);
     const struct policy *own = fitting(&p->lists[0], vhost, name, target);
     const struct policy *operators = fitting(&p->lists[1], vhost, name, target);
+    bool chooses = (target & (CLASSIC_QUEUES | QUORUM_QUEUES)) && topology_level(t) >= LEVEL_OF_VERSION_1_3;
+    if (chooses) own = choose_by_type(t, &p->lists[0], own, queue, target);
+    if (chooses) operators = choose_by_type(t, &p->lists[1], operators, queue, target);
     *m = (struct policy_match){own ? own->item : NULL, operators ? operators->item : NULL, own ? own->definition : NULL,
                                operators ? operators->definition : NULL};
     if (own) m->pattern = json_text(own->value, "pattern");
+    if (chooses && own) m->replay_definition = replay_definition(&p->lists[0], queue, target);
+    if (chooses && own) m->dead_letter_definition = dead_letter_definition(&p->lists[0], own, queue, target);
     if (target != STREAMS) return;
     const struct policy *compacting = compacting_policy(t, &p->lists[0], queue);
     m->fallback = compacting ? (struct policy_fallback){compacting->item, compacting->definition}
@@ -266,7 +353,8 @@ static void withhold_outranked(struct topology *t, const struct policy_list *lis
         const struct policy *p = &list->items[i];
         if (!(p->targets & STREAMS)) continue;
         if (!suits_streams(p)) for_queues = p;
-        else if (for_queues && slice_equal(for_queues->item->vhost, p->item->vhost)) withheld_policy_add(t, p->item);
+        else if (for_queues && slice_equal(for_queues->item->vhost, p->item->vhost))
+            withheld_policy_add(t, p->item, WITHHELD_FROM_STREAMS);
     }
 }
 
@@ -276,6 +364,20 @@ void policy_withhold_outranked(struct topology *t)
     const struct policies *p = policies_of(t);
     withhold_outranked(t, &p->lists[0]);
     withhold_outranked(t, &p->lists[1]);
+}
+
+void policy_withhold_twins(struct topology *t)
+{
+    const struct policies *all = policies_of(t);
+    for (size_t kind = 0; t->last_queue_id && kind < 2; kind++) {
+        const struct policy_list *list = &all->lists[kind];
+        for (size_t i = 0; i < list->count; i++) {
+            const struct policy *classic = twin_for_type(list, &list->items[i], CLASSIC_QUEUES);
+            const struct policy *quorum = twin_for_type(list, &list->items[i], QUORUM_QUEUES);
+            if (classic) withheld_policy_add(t, classic->item, WITHHELD_FROM_QUEUES);
+            if (quorum) withheld_policy_add(t, quorum->item, WITHHELD_FROM_QUEUES);
+        }
+    }
 }
 
 void policy_of_queue(const struct topology *t, const struct queue_record *queue, struct policy_match *m)
@@ -303,11 +405,20 @@ static bool is_lower_rate(const char *key, const json_t *left, const json_t *rig
            a.number < b.number;
 }
 
+/* Returns the definition from which a queue takes the key if its own policy lacks it, or NULL. */
+static const json_t *further_definition(const struct policy_match *m, const char *key)
+{
+    if (m->replay_definition && (!strcmp(key, REPLAY_AGE_KEY) || !strcmp(key, REPLAY_BYTES_KEY))) return m->replay_definition;
+    if (!m->dead_letter_definition) return NULL;
+    return !strcmp(key, DEAD_LETTER_EXCHANGE_KEY) || !strcmp(key, DEAD_LETTER_ROUTING_KEY) ? m->dead_letter_definition : NULL;
+}
+
 const json_t *policy_key_value(const struct policy_match *m, const char *key)
 {
     const json_t *own = m->definition ? json_object_get(m->definition, key) : NULL;
     const json_t *operators = m->operator_definition ? json_object_get(m->operator_definition, key) : NULL;
     if (!own && m->fallback.definition && is_stream_key(key)) own = json_object_get(m->fallback.definition, key);
+    if (!own) own = json_object_get(further_definition(m, key), key);
     if (!operators) operators = json_object_get(m->operator_fallback.definition, key);
     if (!own || !operators) return own ? own : operators;
     if (is_lower_rate(key, own, operators)) return own;
@@ -319,12 +430,12 @@ const json_t *policy_key_value(const struct policy_match *m, const char *key)
 json_t *policy_effective_definition(const struct policy_match *m)
 {
     json_t *all = json_object();
-    const json_t *const both[] = {m->definition, m->operator_definition};
+    const json_t *const sources[] = {m->definition, m->operator_definition, m->replay_definition, m->dead_letter_definition};
     const char *key;
     json_t *value;
-    for (size_t i = 0; i < 2; i++)
-        json_object_foreach((json_t *)both[i], key, value)
-            json_object_set(all, key, (json_t *)policy_key_value(m, key));
+    for (size_t i = 0; i < sizeof sources / sizeof *sources; i++)
+        json_object_foreach((json_t *)sources[i], key, value)
+            if (policy_key_value(m, key)) json_object_set(all, key, (json_t *)policy_key_value(m, key));
     return all;
 }
 

@@ -24,6 +24,8 @@ struct policy_match {
         const json_t *definition;         /* NULL: none, or it is withheld (withheld_policy.h) */
     } fallback, operator_fallback;
     struct slice pattern; /* of the policy that has `definition` */
+    /* A queue takes the replay keys or the dead-letter keys from these if `definition` lacks them; NULL: from none. */
+    const json_t *replay_definition, *dead_letter_definition;
 };
 void policy_of_queue(const struct topology *t, const struct queue_record *queue, struct policy_match *m);
 void policy_of_exchange(const struct topology *t, const struct exchange *exchange, struct policy_match *m);
@@ -46,6 +48,8 @@ uint64_t policy_version(const struct topology *t);
 bool policy_is_changed_by(const struct topology_command *c);
 /* Withholds each policy that one for queues outranks from the streams that exist now (withheld_policy.h). */
 void policy_withhold_outranked(struct topology *t);
+/* Likewise withholds, from the queues that exist now, each policy that would replace one for another queue type. */
+void policy_withhold_twins(struct topology *t);
 
 /* Of a policy that is to be set; false: `r` (may be NULL) has 400 and RabbitMQ's words. */
 bool policy_check_definition(const json_t *definition, bool of_operator, struct topology_result *r);

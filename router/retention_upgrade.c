@@ -65,5 +65,6 @@ void retention_note_upgrade(struct topology *t, struct retention_origin origin)
     bool ends_old_rules = origin.has_old_rules && level >= LEVEL_OF_VERSION_1_3;
     if (ends_old_rules || (origin.level < LEVEL_OF_VERSION_1_1 && level >= LEVEL_OF_VERSION_1_1))
         policy_withhold_outranked(t);
+    if (origin.level < LEVEL_OF_VERSION_1_3 && level >= LEVEL_OF_VERSION_1_3) policy_withhold_twins(t);
     if (ends_old_rules) kafka_config_drop_segment_ms(t);
 }
