@@ -4,7 +4,6 @@ import pathlib
 import re
 
 TOP = pathlib.Path(__file__).resolve().parent.parent.parent
-LEVEL_OF_VERSION_1_1 = 14   # the feature level of a cluster whose nodes all run version 1.1
 PLACES = ((TOP / "version", r"([0-9.]+)"), (TOP / "CMakeLists.txt", r"project\([^)]*VERSION\s+([0-9.]+)"))
 
 

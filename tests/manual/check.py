@@ -17,6 +17,7 @@ import keys
 import limits
 import log_events
 import metrics
+import releases
 import rooms
 from wrap import wrap
 
@@ -182,6 +183,7 @@ def faults(program: str) -> list[str]:
     found += [fault for page in pages() for fault in strange_names(page)]
     found += faults_of_rooms()
     found += missing_from_index()
+    found += releases.faults(ROOT, manual())
     found += guarantees.faults(ROOT)
     found += described_files(program, mend=False)
     tool = subprocess.run([ROOT / "ha" / "warrenctl", "help"], capture_output=True, text=True, check=True).stdout

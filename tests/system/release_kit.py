@@ -34,11 +34,6 @@ def check_with_mqtt(node: Node) -> None:
     mqtt_state.check_state(node, mqtt_state.FIRST_PACKET_ID)
 
 
-def kept_version(name: str) -> str:
-    """Returns the compatibility version of the data in the tarball with this name."""
-    return "1.1" if "a0778a49f" in name or "1.2.0" in name else "1.0"
-
-
 def check_transactions(node: Node, name: str) -> None:
     """Checks what the tarball with this name has beyond the contents of 1.1.0. It may restart the node."""
     if "1.2.0" in name:

@@ -14,7 +14,7 @@ from standby_kit import bring_up, fail_over, pair, prepared_site, restore_site, 
 
 VERSION_1_0, VERSION_1_2, LEVEL_OF_1_2 = "d3352f2d", "97963559e", 15
 OWN_POLICY = {"pattern": "^events", "apply-to": "streams", "definition": {"max-length-bytes": 20000}}
-TOPIC = {"retention.ms": "1000", "segment.ms": "1000"}
+TOPIC = {"retention.bytes": "100", "segment.bytes": "1000000", "segment.ms": "1000"}
 
 
 def switch(cluster, binary):
@@ -36,22 +36,22 @@ def append(node, stream):
 def fill_with_version_1_0(cluster):
     """Leaves a stream whose policy is outranked, and a topic whose segment.ms has no effect."""
     node = cluster.nodes[0]
-    cluster.binary = binary_of(VERSION_1_0)
     kafka_kit.serve(cluster)
+    cluster.binary = binary_of(VERSION_1_0)
     kit.start(cluster, *cluster.nodes)
     kit.wait_for("the default user", lambda: Api(node)("GET", "/whoami").status == 200)
     Api(node).put("/policies/%2F/all", {"pattern": "^events", "priority": 1, "definition": {"dead-letter-exchange": "dead"}})
     Api(node).put("/policies/%2F/own", OWN_POLICY)
     append(node, "events")
     kafka_kit.create_topic(cluster.kafka, "orders", config=TOPIC)
-    kafka_kit.produce(cluster.kafka, "orders", [b"first"])
+    kafka_kit.produce(cluster.kafka, "orders", [bytes(200)])
 
 
 def first_offset(node, stream):
     return kit.queue_facts(node, stream)["first_offset"]
 
 
-def check_retention(cluster):
+def check_retention(cluster, kept_offset=0):
     """New streams with the same settings show when the old ones would have lost their messages."""
     node = cluster.nodes[0]
     wait_for_level(cluster, LEVEL_OF_1_2 + 1)
@@ -62,11 +62,11 @@ def check_retention(cluster):
 
     def later_ones_lose_messages():
         for topic in "orders", "later":
-            kafka_kit.produce(cluster.kafka, topic, [b"next"])
+            kafka_kit.produce(cluster.kafka, topic, [bytes(200)])
         return first_offset(node, "later-0") > 0 and first_offset(node, "events.later") > 0
 
     kit.wait_for("the retention of new streams", later_ones_lose_messages, interval=0.5)
-    assert (first_offset(node, "orders-0"), first_offset(node, "events")) == (0, 0)
+    assert first_offset(node, "orders-0") <= kept_offset and first_offset(node, "events") == 0
     kit.wait_for("the warning", lambda: any("queue policy_withheld" in kit.read_log(each) for each in cluster.nodes))
     Api(node).put("/policies/%2F/own", OWN_POLICY, expect=204)
     kit.wait_for("the policy that was set again", lambda: first_offset(node, "events") > 0)
@@ -120,5 +120,7 @@ def test_recovered_elsewhere(way, tmp_path):
             kit.terminate(new.first)
             new.made.binary = str(kit.binary())
             fail_over(old, new)
-        assert kafka_kit.produce(new.made.kafka, "orders", [b"second"])[0] > kafka_kit.GAP_MIN
-        check_retention(new.made)
+        assert first_offset(new.first, "orders-0") == 0
+        offset, = kafka_kit.produce(new.made.kafka, "orders", [b"second"])
+        assert offset > kafka_kit.GAP_MIN
+        check_retention(new.made, offset)   # The gap ends a segment, which the size limit may then delete.
