@@ -256,6 +256,13 @@ static int read_pairs(struct oauth2_settings *s, const struct config_pair *pairs
     return code;
 }
 
+static bool is_given(const struct config_pair *pairs, const char *name)
+{
+    for (size_t i = 0; i < CONFIG_PAIRS_MAX && *pairs[i].name; i++)
+        if (!strcmp(pairs[i].name, name)) return true;
+    return false;
+}
+
 int config_oauth2_read(const struct config *c, struct oauth2_settings *s, struct err *err)
 {
     set_defaults(s);
@@ -264,6 +271,7 @@ int config_oauth2_read(const struct config *c, struct oauth2_settings *s, struct
     if (!code) code = read_pairs(s, c->oauth2.page_keys, err);
     if (!code) code = join_aliases(&s->aliases, err);
     if (code) return code;
+    if (!is_given(c->oauth2.keys, "auth_oauth2.verify_iss")) s->verify_iss = *s->issuer != 0;
     qsort(s->username_claims.items, s->username_claims.count, sizeof(struct oauth2_pair), by_number);
     const char *missing = incomplete(s);
     return missing ? (int)err_set(err, ERR_INVALID, "%s", missing) : 0;

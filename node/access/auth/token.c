@@ -130,10 +130,18 @@ static bool check_audience(struct token *t, const struct oauth2_settings *s)
                   SHOWN_MAX, first, json_array_size(audience) > 1 ? " and others" : "", s->resource_server_id);
 }
 
+/* Discovery ignores final slashes, so a configuration that works may differ from the tokens in them. */
+static struct slice without_final_slashes(const char *url)
+{
+    size_t size = strlen(url);
+    while (size && url[size - 1] == '/') size--;
+    return slice_of(url, size);
+}
+
 static bool check_issuer(struct token *t, const struct oauth2_settings *s)
 {
     const char *issuer = string_of(t->claims, "iss");
-    return !s->verify_iss || !strcmp(issuer, s->issuer) ||
+    return !s->verify_iss || slice_equal(without_final_slashes(issuer), without_final_slashes(s->issuer)) ||
            refuse(t, TOKEN_BAD_ISSUER, "the token is from '%.*s', but auth_oauth2.issuer is '%s'", 2 * SHOWN_MAX,
                   issuer, s->issuer);
 }
