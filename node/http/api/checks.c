@@ -143,6 +143,7 @@ void api_check_connection_limit(struct request *r, struct answer *a)
     totals_gather(r->http, &t);
     uint64_t limit = process_files_max();
     json_t *details = json_pack("{s:I, s:I}", "current", (json_int_t)t.connections, "limit", (json_int_t)limit);
+    if (!caller_monitors(r)) json_object_del(details, "current"); /* It counts the connections of all vhosts. */
     if (t.connections < limit) {
         json_put(details, "status", json_string("ok"));
         answer_json(a, details);

@@ -130,6 +130,9 @@ void api_check_leaderless_queues(struct request *r, struct answer *a)
     if ((of_vhost && !vhost_answer(r, vhost, a)) || !listing_of_pattern(&listing, pattern, a)) return;
     json_t *queues = json_array();
     queue_list_each(r->http, vhost, &listing, add_leaderless, queues);
+    for (size_t i = json_array_size(queues); i-- > 0;)
+        if (!caller_sees(r, slice_json(json_object_get(json_array_get(queues, i), "virtual_host"))))
+            json_array_remove(queues, i);
     if (!json_array_size(queues)) check_passed(a);
     else check_failed_because(a, json_pack("{s:O}", "queues", queues), "There are queues without an elected leader");
     json_decref(queues);

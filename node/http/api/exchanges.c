@@ -20,7 +20,7 @@ struct walk {
     struct slice vhost; /* data NULL: all */
     uint64_t cursor;
     json_t *array;
-    size_t total;
+    json_t *counts; /* The number of exchanges in each vhost, whatever their names. */
     bool more;
 };
 
@@ -73,10 +73,31 @@ static void list_slice(struct shard *s, void *arg)
     const struct exchange *x = NULL;
     for (unsigned i = 0; i < HTTP_SLICE && (x = topology_next_exchange(t, &w->cursor)); i++) {
         if (w->vhost.data && !slice_equal(w->vhost, x->vhost)) continue;
-        w->total++;
-        if (listing_wants(w->listing, x->name)) json_array_append_new(w->array, exchange_json(t, x));
+        json_t *count = json_object_getn(w->counts, (const char *)x->vhost.data, x->vhost.size);
+        if (count) json_integer_set(count, json_integer_value(count) + 1);
+        else json_object_setn_new_nocheck(w->counts, (const char *)x->vhost.data, x->vhost.size, json_integer(1));
+        if (w->array && listing_wants(w->listing, x->name)) json_array_append_new(w->array, exchange_json(t, x));
     }
     w->more = x != NULL;
+}
+
+/* Moves `counts`. */
+static size_t sum_seen(struct request *r, json_t *counts)
+{
+    size_t total = 0;
+    for (void *at = json_object_iter(counts); at; at = json_object_iter_next(counts, at))
+        if (caller_sees(r, slice_of(json_object_iter_key(at), json_object_iter_key_len(at))))
+            total += (size_t)json_integer_value(json_object_iter_value(at));
+    json_decref(counts);
+    return total;
+}
+
+size_t exchanges_count_seen(struct request *r)
+{
+    struct walk w = {.counts = json_object()};
+    do shard_call_any(node_shard(r->http->params.node, 0), list_slice, &w);
+    while (w.more && !http_is_interrupted(r->http));
+    return sum_seen(r, w.counts);
 }
 
 void api_exchanges_list(struct request *r, struct answer *a)
@@ -91,6 +112,7 @@ void api_exchanges_list(struct request *r, struct answer *a)
     struct stat_scope scope = {.vhost = w.vhost};
     struct stat_table *stats = listing_uses(&listing, "message") ? exchange_stats_everywhere(r, scope) : NULL;
     listing_begin(&listing, "vhost,name");
+    w.counts = json_object();
     do {
         w.array = json_array();
         shard_call_any(node_shard(r->http->params.node, 0), list_slice, &w);
@@ -103,7 +125,7 @@ void api_exchanges_list(struct request *r, struct answer *a)
         json_decref(w.array);
     } while (w.more && !http_is_interrupted(r->http));
     stat_table_destroy(stats);
-    listing_finish(&listing, listing.count, w.total, a);
+    listing_finish(&listing, listing.count, sum_seen(r, w.counts), a);
 }
 
 static void look(struct shard *s, void *arg)

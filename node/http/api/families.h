@@ -105,6 +105,10 @@ json_t *cluster_name_json(struct http *h);
 json_t *connections_seen(struct request *r, const char *member, struct slice text); /* with this text in `member` */
 /* Like connections_seen(), but passes them to `sink`. */
 void connections_each_seen(struct request *r, const char *member, struct slice text, struct sink sink);
+/* Passes the vhosts that the caller sees, with their statistics, to `sink`. */
+void vhosts_each_seen(struct request *r, struct sink sink);
+/* Returns the number of exchanges in those vhosts. */
+size_t exchanges_count_seen(struct request *r);
 /* Closes a listed connection on whichever node has it. Only its user or an administrator may; for anyone else, it
  * answers 401 and returns false. */
 bool connection_close_anywhere(struct request *r, const json_t *connection, struct answer *a);

@@ -101,8 +101,14 @@ void api_vhost_limit_delete(struct request *r, struct answer *a)
 
 void api_user_limits_list(struct request *r, struct answer *a)
 {
-    if (!r->captures[0].data || user_answer(r, r->captures[0], a))
-        answer_list(r, REGISTRY_USER_LIMIT, r->captures[0], a);
+    struct slice user = r->captures[0];
+    if (caller_monitors(r)) {
+        if (!user.data || user_answer(r, user, a)) answer_list(r, REGISTRY_USER_LIMIT, user, a);
+    } else if (user.data && !slice_is(user, r->caller.user)) {
+        answer_error(a, 401, "not_authorised", "Not monitor user");
+    } else {
+        answer_list(r, REGISTRY_USER_LIMIT, slice_str(r->caller.user), a);
+    }
 }
 
 void api_user_limit_put(struct request *r, struct answer *a)

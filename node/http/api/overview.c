@@ -6,8 +6,10 @@
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/api/ledger_json.h"
+#include "node/http/api/own_totals.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
+#include "node/http/state/caller.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
@@ -98,18 +100,24 @@ static json_t *all_of(const json_t *nodes, const char *name)
     return all;
 }
 
-void api_overview_get(struct request *r, struct answer *a)
+static void put_cluster_totals(json_t *o, struct request *r, const json_t *nodes)
 {
-    json_t *o = json_object(), *nodes = nodes_everywhere(r);
-    put_identity(o, r->http);
     put_objects(o, r->http, nodes);
-    json_put(o, "disable_stats", json_boolean(!r->view.stats));
-    json_put(o, "enable_queue_totals", json_boolean(r->view.totals));
     if (r->view.stats) put_churn(o, nodes);
     if (r->view.stats) json_put(o, "message_stats", sum_of(nodes, "message_stats"));
     if (r->view.stats || r->view.totals) json_put(o, "queue_totals", sum_of(nodes, "queue_totals"));
     json_t *ledger = ledger_json_of_cluster(r->http, nodes);
     if (ledger) json_put(o, "ledger", ledger);
+}
+
+void api_overview_get(struct request *r, struct answer *a)
+{
+    json_t *o = json_object(), *nodes = nodes_everywhere(r);
+    put_identity(o, r->http);
+    json_put(o, "disable_stats", json_boolean(!r->view.stats));
+    json_put(o, "enable_queue_totals", json_boolean(r->view.totals));
+    if (caller_monitors(r)) put_cluster_totals(o, r, nodes);
+    else own_totals_put(o, r);
     json_put(o, "listeners", all_of(nodes, "listeners"));
     json_put(o, "contexts", all_of(nodes, "contexts"));
     answer_json(a, columns_of(o, request_query(r, "columns")));

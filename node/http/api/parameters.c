@@ -214,16 +214,6 @@ static struct item_name global_of(const struct request *r)
     return (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER, .name = r->captures[0]};
 }
 
-void api_global_parameters_list(struct request *r, struct answer *a)
-{
-    items_answer(r, (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER}, NULL, "name", a);
-}
-
-void api_global_parameter_get(struct request *r, struct answer *a)
-{
-    answer_one(r, global_of(r), a);
-}
-
 /* The names that are left to applications. Parameters that Warren or RabbitMQ act on have an underscore, a space or
  * the prefix "warren.", so a new one needs no entry anywhere to be protected. */
 static bool is_application_name(struct slice name)
@@ -231,6 +221,32 @@ static bool is_application_name(struct slice name)
     for (size_t i = 0; i < name.size; i++)
         if (!isalnum(name.data[i]) && name.data[i] != '-' && name.data[i] != '.') return false;
     return !split_prefix(&name, "warren.");
+}
+
+/* Warren's own parameters can name the vhosts, users and queues of anybody. Those that identify the cluster do not. */
+static bool may_read_global(const struct request *r, struct slice name)
+{
+    return caller_monitors(r) || is_application_name(name) || slice_is(name, "cluster_name") ||
+           slice_is(name, "cluster_tags") || slice_is(name, "internal_cluster_id");
+}
+
+static json_t *keep_readable_globals(struct request *r, json_t *batch)
+{
+    for (size_t i = json_array_size(batch); i-- > 0;)
+        if (!may_read_global(r, slice_json(json_object_get(json_array_get(batch, i), "name"))))
+            json_array_remove(batch, i);
+    return batch;
+}
+
+void api_global_parameters_list(struct request *r, struct answer *a)
+{
+    items_answer(r, (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER}, keep_readable_globals, "name", a);
+}
+
+void api_global_parameter_get(struct request *r, struct answer *a)
+{
+    if (may_read_global(r, r->captures[0])) answer_one(r, global_of(r), a);
+    else answer_error(a, 401, "not_authorised", "Not administrator user");
 }
 
 /* Global parameters affect all vhosts. Returns false after it has answered 401. */

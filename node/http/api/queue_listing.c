@@ -152,6 +152,8 @@ json_t *queue_complete(struct request *r, const struct queue_facts *q, json_t *q
 /* --- the first pass --- */
 
 struct index {
+    bool is_restricted; /* The caller sees only some of the vhosts, so the total is `seen`. */
+    size_t seen;
     struct request *request;
     struct listing listing;
     struct slice creator;
@@ -184,6 +186,8 @@ static void add_entries(void *arg, const struct queue_list *part)
         struct slice vhost = queue_vhost(part, q), name = queue_name(part, q);
         if (x->creator.data && !(q->creator && slice_is(x->creator, q->creator))) continue;
         if (!caller_sees(x->request, vhost)) continue;
+        x->seen++;
+        if (x->is_restricted && !listing_wants(&x->listing, name)) continue;
         size_t small_max = x->listing.paged && x->can_sort ? SMALL_ENTRIES_MAX : SMALL_QUEUES_MAX;
         if (x->count >= small_max && !http_budget_acquire(x->request)) return;
         x->entries = mem_grow(x->entries, &x->capacity, x->count + 1, sizeof *x->entries);
@@ -257,8 +261,9 @@ static void list_queues(struct request *r, struct slice vhost, struct slice crea
 {
     struct index x = {.request = r, .creator = creator, .can_sort = true};
     if ((vhost.data && !vhost_answer(r, vhost, a)) || !listing_open(&x.listing, r, a)) return;
-    size_t total = queue_list_each(r->http, vhost, &x.listing, add_entries, &x);
-    if (r->permit != PERMIT_REFUSED) answer_queues(&x, total, a);
+    x.is_restricted = !vhost.data && !caller_monitors(r);
+    size_t total = queue_list_each(r->http, vhost, x.is_restricted ? NULL : &x.listing, add_entries, &x);
+    if (r->permit != PERMIT_REFUSED) answer_queues(&x, x.is_restricted ? x.seen : total, a);
     listing_close(&x.listing);
     mem_free(x.entries);
     buf_close(&x.names);

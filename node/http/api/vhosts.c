@@ -179,7 +179,9 @@ static json_t *show(struct request *r, json_t *o, const struct queue_sums *queue
 
 struct vhost_listing {
     struct request *request;
-    struct listing listing;
+    const struct listing *listing; /* NULL: every name is wanted. */
+    size_t total;
+    struct sink sink;
     struct queue_sums queues;
     struct stat_table *stream_reads;
 };
@@ -187,27 +189,41 @@ struct vhost_listing {
 static void add_vhosts(void *arg, json_t *batch)
 {
     struct vhost_listing *v = arg;
-    v->listing.total += json_array_size(batch);
     for (size_t i = 0; i < json_array_size(batch); i++) {
         json_t *one = json_array_get(batch, i);
         struct slice name = slice_json(json_object_get(one, "name"));
-        if (caller_sees(v->request, name) && listing_wants(&v->listing, name))
-            listing_add(&v->listing, show(v->request, json_incref(one), &v->queues, v->stream_reads));
+        if (!caller_sees(v->request, name)) continue;
+        v->total++;
+        if (!v->listing || listing_wants(v->listing, name))
+            v->sink.add(v->sink.self, json_pack("[o]", show(v->request, json_incref(one), &v->queues, v->stream_reads)));
     }
     json_decref(batch);
 }
 
-void api_vhosts_list(struct request *r, struct answer *a)
+/* Returns how many vhosts the caller sees, whatever their names. */
+static size_t each_vhost(struct request *r, const struct listing *listing, struct sink sink)
 {
-    struct vhost_listing v = {r};
-    if (!listing_open(&v.listing, r, a)) return;
+    struct vhost_listing v = {.request = r, .listing = listing, .sink = sink};
     queue_sums_open(&v.queues, r, (struct slice){0});
     v.stream_reads = find_stream_reads(r, &v.queues);
-    listing_begin(&v.listing, "name");
     items_each(r->http, name_of((struct slice){0}), (struct sink){add_vhosts, &v});
-    listing_finish(&v.listing, v.listing.count, v.listing.total, a);
     stat_table_destroy(v.stream_reads);
     queue_sums_close(&v.queues);
+    return v.total;
+}
+
+void vhosts_each_seen(struct request *r, struct sink sink)
+{
+    each_vhost(r, NULL, sink);
+}
+
+void api_vhosts_list(struct request *r, struct answer *a)
+{
+    struct listing listing;
+    if (!listing_open(&listing, r, a)) return;
+    listing_begin(&listing, "name");
+    size_t total = each_vhost(r, &listing, listing_prepared_sink(&listing, NULL));
+    listing_finish(&listing, listing.count, total, a);
 }
 
 void api_vhost_get(struct request *r, struct answer *a)

@@ -1,0 +1,92 @@
+#include "node/http/api/own_totals.h"
+
+#include "node/formats/json/json_amqp.h"
+#include "node/http/api/families.h"
+#include "node/http/state/caller.h"
+#include "node/http/state/peers.h"
+#include "node/http/state/queue_facts.h"
+#include "node/http/stats/stats.h"
+
+struct own_totals {
+    struct request *request;
+    uint64_t connections, channels, consumers, queues;
+    json_t *sums; /* The counters of the vhosts, added up member by member. */
+};
+
+static void add_connections(void *arg, json_t *batch)
+{
+    struct own_totals *t = arg;
+    t->connections += json_array_size(batch);
+    for (size_t i = 0; i < json_array_size(batch); i++)
+        t->channels += (uint64_t)json_integer_value(json_object_get(json_array_get(batch, i), "channels"));
+    json_decref(batch);
+}
+
+static void add_consumers(void *arg, json_t *batch)
+{
+    struct own_totals *t = arg;
+    for (size_t i = 0; i < json_array_size(batch); i++) {
+        const json_t *queue = json_object_get(json_array_get(batch, i), "queue");
+        t->consumers += caller_sees(t->request, slice_json(json_object_get(queue, "vhost")));
+    }
+    json_decref(batch);
+}
+
+static void add_queues(void *arg, const struct queue_list *part)
+{
+    struct own_totals *t = arg;
+    for (size_t i = 0; i < part->count; i++) t->queues += caller_sees(t->request, queue_vhost(part, &part->items[i]));
+}
+
+static void add_vhosts(void *arg, json_t *batch)
+{
+    const struct own_totals *t = arg;
+    for (size_t i = 0; i < json_array_size(batch); i++) json_sum(t->sums, json_array_get(batch, i));
+    json_decref(batch);
+}
+
+static json_t *object_totals(struct own_totals *t)
+{
+    struct request *r = t->request;
+    json_t *o = json_object();
+    connections_each_seen(r, NULL, (struct slice){0}, (struct sink){add_connections, t});
+    consumers_here(r->http, (struct sink){add_consumers, t});
+    peers_each(r, "consumers", (struct slice){0}, (struct sink){add_consumers, t});
+    queue_list_each(r->http, (struct slice){0}, NULL, add_queues, t);
+    json_put(o, "channels", json_number(t->channels));
+    json_put(o, "connections", json_number(t->connections));
+    json_put(o, "consumers", json_number(t->consumers));
+    json_put(o, "exchanges", json_number(exchanges_count_seen(r)));
+    json_put(o, "queues", json_number(t->queues));
+    return o;
+}
+
+static json_t *queue_totals(const json_t *sums)
+{
+    static const char *const names[][2] = {{"messages", "messages_details"},
+                                           {"messages_ready", "messages_ready_details"},
+                                           {"messages_unacknowledged", "messages_unacknowledged_details"}};
+    json_t *o = json_object();
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        json_t *details = json_object_get(sums, names[i][1]);
+        json_put(o, names[i][0], json_integer(json_integer_value(json_object_get(sums, names[i][0]))));
+        if (details) json_object_set(o, names[i][1], details);
+    }
+    return o;
+}
+
+void own_totals_put(json_t *overview, struct request *r)
+{
+    struct own_totals t = {.request = r, .sums = json_object()};
+    struct view asked = r->view;
+    json_put(overview, "object_totals", object_totals(&t));
+    r->view.stats |= asked.totals; /* A vhost has its numbers of messages only with its statistics. */
+    if (r->view.stats) {
+        vhosts_each_seen(r, (struct sink){add_vhosts, &t});
+        json_put(overview, "queue_totals", queue_totals(t.sums));
+    }
+    r->view = asked;
+    json_t *messages = json_object_get(t.sums, "message_stats");
+    if (asked.stats) json_put(overview, "message_stats", messages ? json_incref(messages) : json_object());
+    json_decref(t.sums);
+}
