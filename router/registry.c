@@ -131,6 +131,12 @@ const struct registry_item *registry_next(const struct topology *t, enum registr
     return *cursor < list->count ? list->items[(*cursor)++] : NULL;
 }
 
+uint64_t registry_seek(const struct topology *t, enum registry_kind kind, struct slice vhost, struct slice name)
+{
+    bool found;
+    return place_of(&t->registry[kind], &(struct registry_item){.vhost = vhost, .name = name}, &found);
+}
+
 size_t registry_count(const struct topology *t, enum registry_kind kind)
 {
     return t->registry[kind].count;

@@ -57,6 +57,8 @@ const struct registry_item *registry_find(const struct topology *t, enum registr
 /* Walks the items of a kind by vhost, name, detail (bytewise). Start with *cursor = 0; NULL at the end. A change in
  * between may make the walk skip or repeat an item. */
 const struct registry_item *registry_next(const struct topology *t, enum registry_kind kind, uint64_t *cursor);
+/* Returns the cursor from which registry_next() yields the items of this vhost and name, if there are any. */
+uint64_t registry_seek(const struct topology *t, enum registry_kind kind, struct slice vhost, struct slice name);
 size_t registry_count(const struct topology *t, enum registry_kind kind);
 /* Grows with every change of an item, never 0: caches of decoded values compare it. */
 uint64_t registry_version(const struct topology *t);

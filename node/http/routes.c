@@ -168,6 +168,7 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
     request_handler *handler = r->method < HTTP_METHODS ? e->handlers[r->method] : NULL;
     const char *refusal;
     r->wanted = tag_of(r, e);
+    caller_forget(r);
     if (!handler) {
         a->status = 405;
         a->allow = allowed(e);

@@ -69,6 +69,16 @@ def close_reason(connection):
     return closed.text
 
 
+def channel_close_reason(connection):
+    """Waits until the broker closes a channel with code 403, and returns the reply text."""
+    def poll():
+        event = connection.poll(0.1)
+        return event and event.name == "channel.close" and event.fields
+    closed = kit.wait_for("the broker closes the channel", poll)
+    assert closed["reply_code"] == 403, "the reply code"
+    return closed["reply_text"]
+
+
 class HttpBackend:
     """Says what `rules` say: path -> a function of the form that gives the body, or a status."""
 

@@ -1,6 +1,5 @@
 """What changes and outages of an LDAP directory do to open connections and links, and users who share a name."""
 
-import contextlib
 import subprocess
 import time
 
@@ -9,7 +8,7 @@ import directory_kit
 import kit
 import mqtt_kit
 import stream_client
-from auth_kit import SHORT_CACHE, close_reason, consuming
+from auth_kit import SHORT_CACHE, channel_close_reason, close_reason, consuming
 from directory_kit import ADMINISTRATORS, GROUPS, decide
 from http_api import Api, name
 from link_kit import shovel
@@ -67,15 +66,14 @@ def test_revoked_permissions():
         directory.change("cn=vhost-sales," + GROUPS, "delete")
         directory.change("cn=anna," + directory_kit.PEOPLE, "delete")
         directory.set_password("bob", "new")
-        for connection, reason in ((consumer, "lost read access to queue 'team'"), (seller, "lost access to vhost 'sales'"),
-                                   (leaver, "no longer in the LDAP directory")):
+        assert "lost read access to queue 'team'" in channel_close_reason(consumer)
+        for connection, reason in (seller, "lost access to vhost 'sales'"), (leaver, "no longer in the LDAP directory"):
             assert reason in close_reason(connection), reason
         for lost, subscriber in subscribers.items():
             assert f"lost read access to {lost}" in str(frames_until_closed(subscriber)[0].body), lost
         for lost, receiver in receivers.items():
             assert f"lost read access to {lost}" in receiver.communicate()[0], f"{lost} over AMQP 1.0"
-        with contextlib.suppress(ConnectionError):
-            reader.wait_for(stream_client.CLOSE)
+        reader.wait_for(stream_client.METADATA_UPDATE)
         for title in "revoked", "left":
             kit.wait_for(f"the shovel '{title}' is refused", lambda: "ACCESS_REFUSED" in shovel(api, title).get("reason", ""))
         kit.publish(unaffected, "anna", [b"a changed password has closed nothing"])
@@ -261,7 +259,7 @@ def test_replies_that_outlast_the_cache():
             consumer = consuming(made.nodes[0], "bob", "team")
             is_slow = True
             directory.remove_member("team", "bob")
-            assert "lost read access to queue 'team'" in close_reason(consumer), "the reason"
+            assert "lost read access to queue 'team'" in channel_close_reason(consumer), "the reason"
 
 
 def test_names():

@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 
+#include "base/hash.h"
 #include "base/map.h"
 #include "base/mem.h"
 #include "base/split.h"
@@ -139,6 +140,30 @@ bool auth_may_enter(const struct auth *a, struct slice user, struct slice vhost)
     return a->open || registry_find(a->topology, REGISTRY_PERMISSION, vhost, user, (struct slice){0});
 }
 
+/* Walks a user's topic permissions in a vhost. The cursor comes from registry_seek(). */
+static const struct registry_item *next_topics(const struct auth *a, struct slice user, struct slice vhost,
+                                               uint64_t *cursor)
+{
+    const struct registry_item *item = registry_next(a->topology, REGISTRY_TOPIC_PERMISSION, cursor);
+    return item && slice_equal(item->vhost, vhost) && slice_equal(item->name, user) ? item : NULL;
+}
+
+static uint64_t add_to_digest(uint64_t digest, const struct registry_item *item)
+{
+    if (!item) return digest;
+    return hash_bytes(item->value.data, item->value.size, hash_bytes(item->detail.data, item->detail.size, digest));
+}
+
+uint64_t auth_grants_digest(const struct auth *a, struct slice user, struct slice vhost)
+{
+    uint64_t digest = add_to_digest(0, user_item(a, user));
+    uint64_t cursor = registry_seek(a->topology, REGISTRY_TOPIC_PERMISSION, vhost, user);
+    digest = add_to_digest(digest, registry_find(a->topology, REGISTRY_PERMISSION, vhost, user, (struct slice){0}));
+    for (const struct registry_item *item; (item = next_topics(a, user, vhost, &cursor));)
+        digest = add_to_digest(digest, item);
+    return digest | 1;
+}
+
 /* --- expressions --- */
 
 static struct rule rule_of(struct slice expression)
@@ -221,9 +246,8 @@ static bool is_catch_all(struct slice expression)
 
 static void add_topics(struct grants *g, const struct auth *a, struct slice user, struct slice vhost)
 {
-    const struct registry_item *item;
-    for (uint64_t cursor = 0; (item = registry_next(a->topology, REGISTRY_TOPIC_PERMISSION, &cursor));) {
-        if (!slice_equal(item->vhost, vhost) || !slice_equal(item->name, user)) continue;
+    uint64_t cursor = registry_seek(a->topology, REGISTRY_TOPIC_PERMISSION, vhost, user);
+    for (const struct registry_item *item; (item = next_topics(a, user, vhost, &cursor));) {
         json_t *value = json_of(item->value, NULL);
         g->topics = mem_grow(g->topics, &g->topic_capacity, g->topic_count + 1, sizeof *g->topics);
         struct topic_rules *topic = &g->topics[g->topic_count++];

@@ -38,6 +38,9 @@ bool auth_scram_verifier(const struct auth *a, struct slice user, unsigned mecha
 unsigned auth_tags(const struct auth *a, struct slice user);
 /* The user has permissions in the vhost, whichever. */
 bool auth_may_enter(const struct auth *a, struct slice user, struct slice vhost);
+/* Returns a number other than 0 that changes with the user's record, and with its permissions and topic permissions in the
+ * vhost. It compiles no expression, so every connection can ask at every change of the registry. */
+uint64_t auth_grants_digest(const struct auth *a, struct slice user, struct slice vhost);
 /* A client may have an MQTT client ID, which then stands for {client_id}. */
 struct auth_client {
     struct slice user, vhost, id;

@@ -32,7 +32,10 @@ bool guard_exchange(struct request *r, struct answer *a)
 
 bool guard_queue_read(struct request *r, struct answer *a)
 {
-    return needs(r, AUTH_READ, RESOURCE_QUEUE, r->captures[1], a);
+    if (!needs(r, AUTH_READ, RESOURCE_QUEUE, r->captures[1], a)) return false;
+    if (!caller_is_kept_from(r, r->captures[1])) return true;
+    answer_error(a, 401, "not_authorised", "only its MQTT client and administrators can read the queue of a session");
+    return false;
 }
 
 bool guard_queue_write(struct request *r, struct answer *a)

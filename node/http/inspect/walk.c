@@ -95,6 +95,7 @@ static const char *obstacle_of(struct request *r, const json_t *source)
         (is_exchange(source) && !may_read_all_topics(r, source)) ||
         (json_object_get(source, "routing_key") && !may_read(r, source, "routing_key", RESOURCE_QUEUE)))
         return "not_permitted";
+    if (!is_exchange(source) && caller_is_kept_from(r, text_at(source, "name"))) return "not_permitted";
     return json_get_u64(source, "exclusive") ? "exclusive" : NULL;
 }
 

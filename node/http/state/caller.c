@@ -12,11 +12,13 @@
 #include "node/http/server/local.h"
 #include "node/http/server/logins.h"
 #include "node/http/state/api_session.h"
+#include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/majority.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
+#include "node/system/logger/logger.h"
 #include "router/migration_vhost.h"
 
 static const struct sockaddr *address_of(const struct request *r)
@@ -49,6 +51,10 @@ static bool check(struct request *r, const char *user, const char *password, str
     bool fits = api_session_authenticate(r, &given, is_local(r), identity, has);
     char *name = mem_slice_dup(fits ? buf_slice(&identity->user) : given.user);
     r->refused_after_ms = logins_note(r->http, address_of(r), name, fits);
+    if (!fits)
+        logger_printf(node_settings(r->http->params.node)->logger, LOG_WARN, -1,
+                      "auth http_login_refused source=\"%.*s\" user=%.*s", SLICE_ARG(request_actor(r).address),
+                      TOPOLOGY_NAME_MAX, name);
     mem_free(name);
     return fits;
 }
@@ -140,6 +146,23 @@ bool caller_login(struct request *r)
 {
     if (r->login == LOGIN_NOT_TRIED) r->login = login(r) ? LOGIN_DONE : LOGIN_REFUSED;
     return r->login == LOGIN_DONE;
+}
+
+void caller_forget(struct request *r)
+{
+    if (r->login != LOGIN_DONE) return;
+    CHECK(!r->caller.vhosts);
+    CHECK(!r->caller.link_owner.size);
+    mem_free(r->caller.user);
+    access_identity_close(&r->caller.identity);
+    r->caller = (struct caller){0};
+    r->login = LOGIN_NOT_TRIED;
+}
+
+bool caller_is_kept_from(const struct request *r, struct slice queue)
+{
+    struct slice client_id;
+    return access_find_mqtt_client(queue, &client_id) && !caller_has(r, TAG_ADMINISTRATOR);
 }
 
 bool caller_has(const struct request *r, enum http_tag tag)

@@ -6,6 +6,10 @@
 
 bool caller_check(struct request *r, const char *user, const char *password);
 bool caller_login(struct request *r); /* fills r->caller; false: nobody we know. Tried once */
+/* Forgets a login that was made while the body was arriving, which can take any time. The next one is checked again. */
+void caller_forget(struct request *r);
+/* Returns true for the queue of an MQTT session, unless the caller is an administrator. */
+bool caller_is_kept_from(const struct request *r, struct slice queue);
 bool caller_has(const struct request *r, enum http_tag tag);
 bool caller_monitors(const struct request *r); /* sees connections of others, too */
 /* Whether what the request is about may be shown and done in there: the caller may enter it, or only looks and monitors.

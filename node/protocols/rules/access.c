@@ -46,6 +46,8 @@ void access_close(struct principal *p)
     buf_close(&p->generated_name);
     buf_close(&p->token_reason);
     buf_close(&p->counted_as);
+    buf_close(&p->refused_user);
+    map_u64_close(&p->bound_queues);
     access_identity_close(&p->identity);
     free_tls(p->tls);
     mem_free(p->peer);

@@ -14,9 +14,12 @@
 #ifndef WARREN_NODE_RULES_ACCESS_H
 #define WARREN_NODE_RULES_ACCESS_H
 
+#include "base/map.h"
 #include "node/access/auth/owner.h"
 #include "node/protocols/rules/rule.h"
 #include "node/queue/client/session.h"
+
+#define TRACE_EXCHANGE "amq.rabbitmq.trace"
 
 enum { ACCESS_EXTERNAL_PERMIT_MS = 1000 /* how long a permit of an external auth backend holds */ };
 
@@ -44,7 +47,8 @@ struct access_identity {
 struct access_recheck;
 
 /* Calls access_recheck_read() for each queue or stream from which the connection receives, and
- * access_recheck_binding() for each binding that the protocol has made for a subscription. It ends none of them. */
+ * access_recheck_binding() for each binding that the protocol has made for a subscription. A refusal closes the
+ * connection, unless the protocol takes it with access_recheck_take_refusal() and ends the consumer itself. */
 typedef void access_list_consumers(void *arg, struct access_recheck *recheck);
 
 struct principal {
@@ -58,6 +62,7 @@ struct principal {
     uint64_t connection;     /* The token that owns this client's exclusive queues. */
     uint8_t kind;            /* enum principal_kind */
     bool loopback;
+    bool checks_user_id; /* A delegate passes on messages that no node has checked, so their user_id must be its own. */
     /* The connection goes on only if it replaces one of the same user and vhost, so their limits refuse it only at 0. */
     bool is_replacement;
     bool traced;              /* Tracing is on in the vhost. */
@@ -80,10 +85,15 @@ struct principal {
     uint64_t undecided_entries;      /* Bits for the entries of the chain that could not decide the login in hand. */
     uint8_t skipped_backends;        /* Bit 1 << kind: a reply that is not cached counts as undecided. */
     bool may_lack_permissions;       /* Part of the login was undecided, so no denial is definite. */
-    bool is_withdrawn;               /* The directory no longer accepts the user, or not in this vhost. */
+    bool is_withdrawn;               /* The backend no longer accepts the user, or not in this vhost. */
     bool owner_is_parsed;            /* A delegate's name is no longer the text of its owner. */
     struct buf counted_as;           /* The user whose limits apply, if that name is spelled differently. */
+    struct buf refused_user;         /* For the log: the user whom a refused login named. */
 
+    bool is_watched;                       /* It has an open connection, whose permissions are checked again. */
+    uint32_t bound_queues_pruned_at;       /* At this size, `bound_queues` drops the queues that are deleted. */
+    struct map_u64 bound_queues;           /* The IDs of its exclusive queues that it has bound. */
+    uint64_t grants_digest;                /* auth_grants_digest() at the last check. */
     uint64_t recheck_at_ms;                /* 0: never. */
     uint64_t recheck_began_ms;             /* 0: no check is waiting for replies. */
     access_list_consumers *list_consumers; /* May be NULL. */
@@ -202,6 +212,9 @@ enum rule_result access_authenticate(struct principal *p, const struct credentia
 enum rule_result access_login(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
                               struct refusal *refusal);
 
+/* Remembers for the log whom a login named that the protocol refuses by itself. access_login() does so too. */
+void access_note_refused_user(struct principal *p, struct slice user);
+
 /* Returns the backend that the user belongs to. Users of the same name are the same only if this is, too. */
 static inline enum auth_backend_kind access_realm(const struct access_identity *identity)
 {
@@ -221,9 +234,9 @@ static inline bool access_has_token(const struct principal *p)
 }
 
 /* Takes a new secret on an open connection. Refuses another user's name with REFUSED_NOT_ALLOWED, and a wrong secret
- * with REFUSED_ACCESS and a delay as access_login() does. After RULE_DONE the protocol must check the vhost and all
- * consumers and publishers again, unless access_is_rechecked(). The backends of the first login decide, and a token
- * names the user itself. If the backend cannot check the secret, the connection keeps the one that it has. */
+ * with REFUSED_ACCESS and a delay as access_login() does. After RULE_DONE the protocol must call access_recheck(). The
+ * backends of the first login decide, and a token names the user itself. If the backend cannot check the secret, the
+ * connection keeps the one that it has. */
 enum rule_result access_renew(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
                               struct refusal *refusal);
 
@@ -240,14 +253,14 @@ enum rule_result access_open_connection(struct principal *p, struct slice vhost,
 enum rule_result access_check_channel_limit(const struct principal *p, struct refusal *refusal);
 
 /* Checks that an open connection may continue. Call it when the registry changes and at access_deadline_ms(). Refuses
- * with REFUSED_ACCESS if the user is deleted, the credentials have expired, or the LDAP directory has withdrawn the user,
- * the vhost or a consumer's permission, and with REFUSED_NOT_FOUND if the vhost is deleted. Never waits. */
+ * with REFUSED_ACCESS if the user is deleted, the credentials have expired, or access_recheck() is due and refuses,
+ * and with REFUSED_NOT_FOUND if the vhost is deleted. Never waits. */
 enum rule_result access_check_connection(struct principal *p, uint64_t now_ms, struct refusal *refusal);
 
 /* Returns when access_check_connection() is due next, or UINT64_MAX. */
 uint64_t access_deadline_ms(const struct principal *p);
 
-/* --- Checking consumers again (access_recheck.c) --- */
+/* --- Checking the permissions that are in use (access_recheck.c) --- */
 
 /* Tells access_check_connection() how to find the connection's consumers. Call it after access_init(). */
 static inline void access_watch_consumers(struct principal *p, access_list_consumers *list, void *arg)
@@ -256,11 +269,12 @@ static inline void access_watch_consumers(struct principal *p, access_list_consu
     p->list_consumers_arg = arg;
 }
 
-/* Returns true if access_check_connection() checks the vhost and the consumers regularly. */
-static inline bool access_is_rechecked(const struct principal *p)
-{
-    return p->identity.authz == AUTH_BACKEND_LDAP;
-}
+/* Includes the bindings of `queue` in the checks, if it is an exclusive queue of this connection. */
+void access_watch_bindings(struct principal *p, const struct queue_record *queue);
+
+/* Checks the vhost, the consumers and the bindings of an open connection now. It refuses with REFUSED_ACCESS if the
+ * connection has to be closed. Never waits: what an external backend has to decide is left to a later check. */
+enum rule_result access_recheck(struct principal *p, uint64_t now_ms, struct refusal *refusal);
 
 /* Checks that the user may still read from a queue, stream or exchange. */
 void access_recheck_read(struct access_recheck *recheck, enum resource_kind kind, struct slice name);
@@ -271,6 +285,13 @@ void access_recheck_binding(struct access_recheck *recheck, struct slice exchang
 /* Returns whether the user may still publish to the exchange with this key. AUTH_NO is definite, but does not end the
  * connection. After AUTH_UNKNOWN the check is repeated shortly. */
 enum auth_word access_recheck_publish(struct access_recheck *recheck, struct slice exchange, struct slice routing_key);
+
+/* Returns the refusal if a permission has been found missing, or NULL, and lets the check continue. The refusal is
+ * borrowed until the next call with `recheck`. */
+const struct refusal *access_recheck_take_refusal(struct access_recheck *recheck);
+
+/* Has the check repeated shortly, for a request that is under way and may have passed its own check already. */
+void access_recheck_repeat(struct access_recheck *recheck);
 
 /* --- Permissions (access_permissions.c). The checks refuse with REFUSED_ACCESS. --- */
 
@@ -295,6 +316,13 @@ enum rule_result access_check_topic_by_name(struct principal *p, enum auth_permi
 
 /* Returns false if access_check_topic() allows every key of the exchange until the registry changes. */
 bool access_has_topic_permissions(const struct principal *p, struct slice exchange);
+
+/* Returns true if the queue has the name of an MQTT session's queue. `client_id` borrows from `queue`. */
+bool access_find_mqtt_client(struct slice queue, struct slice *client_id);
+
+/* Refuses to let others than its client and administrators read or bind such a queue. It cannot be exclusive, because
+ * it outlives connections. Never waits. */
+enum rule_result access_check_session_queue(const struct principal *p, struct slice queue, struct refusal *refusal);
 
 /* Returns true if the client may publish messages whose user-id property is `user_id`. */
 bool access_may_claim_user(const struct principal *p, struct slice user_id);

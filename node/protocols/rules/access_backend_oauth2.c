@@ -33,6 +33,7 @@ static enum auth_word authenticate(struct principal *p, const struct credentials
     identity->expires_ms = verifier->check(verifier->self, c->password, &token);
     if (token.result != TOKEN_ACCEPTED) {
         reply = ask_for_keys(p, &token);
+        if (token.user) access_note_refused_user(p, slice_str(token.user));
         p->token_result = (uint8_t)token.result;
         buf_set(&p->token_reason, slice_of(token.reason, strlen(token.reason) + 1));
     } else if (p->backend->may_come(p->backend->self, slice_str(token.user), p->loopback)) {

@@ -43,6 +43,10 @@ static inline enum rule_result access_refuse(struct principal *p, enum auth_word
     return reply == AUTH_FAILED ? RULE_REFUSED : access_when_current(p, RULE_REFUSED);
 }
 
+/* Decides a permission on a queue or exchange, for access_check() and for the later checks of what it has allowed. */
+enum auth_word access_decide(struct principal *p, enum auth_permission permission, enum resource_kind kind,
+                             struct slice name);
+
 /* Returns true for the user's canonical name, and for the spelling of it that the client logged in with. */
 static inline bool access_is_own_name(const struct principal *p, struct slice name)
 {
@@ -52,13 +56,10 @@ static inline bool access_is_own_name(const struct principal *p, struct slice na
 /* Returns true if the internal backend is in use and accepts the credentials, so that the login can do without others. */
 bool access_is_internal_login(const struct principal *p, const struct credentials *c);
 
-/* A value of `recheck_at_ms` that is always due. Opening a connection does not know the time. */
-enum { ACCESS_RECHECK_UNSCHEDULED = 1 };
-
-/* Begins the regular checks of a connection that has just been opened, if its user needs them. */
+/* Begins to watch the permissions of a connection that has just been opened. */
 void access_recheck_start(struct principal *p);
 
-/* The part of access_check_connection() that concerns the directory. */
+/* Calls access_recheck() if the user's records in the registry have changed, or if it is time to ask a backend again. */
 enum rule_result access_recheck_if_due(struct principal *p, uint64_t now_ms, struct refusal *refusal);
 
 /* Asks whether the directory would still let the user in. `reason` says what AUTH_NO means, to follow the user's name. */

@@ -223,14 +223,22 @@ static bool is_refused_by_site(const struct principal *p, struct refusal *refusa
     return reason != NULL;
 }
 
+/* The bound keeps room in the log line for the reason. */
+void access_note_refused_user(struct principal *p, struct slice user)
+{
+    buf_set(&p->refused_user, slice_of(user.data, user.size < TOPOLOGY_NAME_MAX ? user.size : TOPOLOGY_NAME_MAX));
+}
+
 enum rule_result access_login(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
                               struct refusal *refusal)
 {
     *delay_ms = 0;
     if (access_waits_after_start(p)) return RULE_WAIT;
+    access_note_refused_user(p, credentials->user); /* A token with a valid signature replaces it. */
     /* A standby does not know the primary's users, and many clients stop retrying after a failed login. */
     if (is_refused_by_site(p, refusal)) return RULE_REFUSED;
     enum rule_result result = access_authenticate(p, credentials, refusal);
+    if (result != RULE_REFUSED) buf_close(&p->refused_user);
     if (result == RULE_DONE) count_attempt(p, access_user(p), true);
     if (result == RULE_REFUSED) *delay_ms = count_attempt(p, credentials->user, false);
     return result;
@@ -252,8 +260,9 @@ static enum rule_result renew(struct principal *p, const struct credentials *cre
     struct access_identity identity = {.authn = p->identity.authn, .authz = p->identity.authz};
     buf_set(&identity.user, credentials->user);
     buf_clear(&p->token_reason);
-    enum auth_word reply = access_has_token(p) && access_is_rechecked(p) ? renew_token_only(p, credentials, &identity)
-                                                                         : identify(p, credentials, &identity);
+    enum auth_word reply = access_has_token(p) && p->identity.authz == AUTH_BACKEND_LDAP
+                               ? renew_token_only(p, credentials, &identity)
+                               : identify(p, credentials, &identity);
     bool is_same_user = slice_equal(buf_slice(&identity.user), access_user(p));
     if (reply == AUTH_YES && is_same_user) {
         access_identity_copy(&p->identity, &identity);

@@ -107,6 +107,7 @@ enum rule_result declare_check_binding(struct principal *p, const struct binding
     enum resource_kind kind = b->to_exchange ? RESOURCE_EXCHANGE : RESOURCE_QUEUE;
     enum rule_result result = declare_check_length(b->routing_key, refusal);
     if (result == RULE_DONE) result = access_check(p, AUTH_WRITE, kind, b->destination, refusal);
+    if (result == RULE_DONE && !b->to_exchange) result = access_check_session_queue(p, b->destination, refusal);
     if (result != RULE_DONE) return result;
     if (!b->source.size || (b->to_exchange && !b->destination.size)) return refuse_default_exchange(refusal);
     result = access_check(p, AUTH_READ, RESOURCE_EXCHANGE, b->source, refusal);
@@ -163,5 +164,8 @@ enum rule_result declare_binding(struct principal *p, const struct binding *requ
     if (result == RULE_DONE && !unbind) result = check_new_partition(p, &stripped, refusal);
     if (result == RULE_DONE && c->to_exchange && !unbind) result = check_destination_topics(p, c, refusal);
     if (result == RULE_DONE) result = declare_examine(p, c, &examined, refusal);
-    return result == RULE_DONE && !unbind ? object_admit_binding(p, &stripped, refusal) : result;
+    if (result != RULE_DONE || unbind) return result;
+    const struct queue_record *queue = c->to_exchange ? NULL : access_find_queue(p, c->name);
+    if (queue) access_watch_bindings(p, queue);
+    return object_admit_binding(p, &stripped, refusal);
 }

@@ -39,6 +39,7 @@ enum rule_result declare_find_queue(struct principal *p, struct slice name, enum
 {
     if (use != QUEUE_USE_INSPECT) {
         enum rule_result result = access_check(p, AUTH_READ, RESOURCE_QUEUE, name, refusal);
+        if (result == RULE_DONE) result = access_check_session_queue(p, name, refusal);
         if (result != RULE_DONE) return result;
     }
     *queue = look_up(p, name);

@@ -9,7 +9,7 @@
 /* A shard makes the copies of a whole batch of deliveries without a pause. A copy that needs more steps is left out. */
 enum { COPY_SELECTOR_STEPS_MAX = ROUTE_SELECTOR_STEPS_MAX / 100 };
 
-static const char trace_exchange[] = "amq.rabbitmq.trace";
+static const char trace_exchange[] = TRACE_EXCHANGE;
 
 static void put_text(struct buf *b, const struct amqp_properties *p, uint16_t flag, const char *name, struct slice text)
 {

@@ -121,6 +121,7 @@ void stomp_list_consumers(void *session, struct access_recheck *recheck)
     const struct stomp_session *s = session;
     const struct stomp_subscription *sub;
     uint64_t id;
+    if (s->request.step) access_recheck_repeat(recheck);
     for (size_t at = 0; (sub = map_u64_next(&s->subscriptions, &at, &id));) {
         access_recheck_read(recheck, RESOURCE_QUEUE, buf_slice(&sub->queue_name));
         uint8_t space[TOPOLOGY_NAME_MAX];

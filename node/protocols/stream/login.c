@@ -69,33 +69,32 @@ static bool log_in(struct stream_session *s, const struct stream_frame *f, const
     return true;
 }
 
-/* Ends the use of a stream for which the user has lost the permission. RULE_REFUSED means that the backend cannot decide. */
-static enum rule_result recheck(struct stream_session *s, struct stream_target *target, enum auth_permission permission)
+/* A client that renews its secret learns at once that it has lost a publisher, as from RabbitMQ. Otherwise its next
+ * publish tells it. */
+static enum rule_result recheck_publishers(struct stream_session *s)
 {
     struct refusal refusal;
-    enum rule_result result =
-        access_check(&s->principal, permission, RESOURCE_QUEUE, stream_target_name(target), &refusal);
-    if (!rule_is_denied(result, &refusal)) return result;
-    stream_revoke(s, target);
+    for (unsigned id = 0; id < STREAM_IDS; id++) {
+        if (!s->publishers[id]) continue;
+        struct stream_target *to = &s->publishers[id]->to;
+        enum rule_result result = access_check(&s->principal, AUTH_WRITE, RESOURCE_QUEUE, stream_target_name(to), &refusal);
+        if (rule_is_denied(result, &refusal)) stream_revoke(s, to);
+        else if (result != RULE_DONE) return result;
+    }
     return RULE_DONE;
 }
 
-static enum rule_result recheck_streams(struct stream_session *s)
-{
-    enum rule_result result = RULE_DONE;
-    for (unsigned id = 0; id < STREAM_IDS && result == RULE_DONE; id++) {
-        if (s->publishers[id]) result = recheck(s, &s->publishers[id]->to, AUTH_WRITE);
-        if (s->subscriptions[id] && result == RULE_DONE) result = recheck(s, &s->subscriptions[id]->from, AUTH_READ);
-    }
-    return result;
-}
-
+/* While the broker owes a reply, the subscription that it concerns cannot be taken away, so the connection closes. */
 void stream_list_consumers(void *session, struct access_recheck *recheck)
 {
-    const struct stream_session *s = session;
-    for (unsigned id = 0; id < STREAM_IDS; id++)
-        if (s->subscriptions[id])
-            access_recheck_read(recheck, RESOURCE_QUEUE, stream_target_name(&s->subscriptions[id]->from));
+    struct stream_session *s = session;
+    for (unsigned id = 0; id < STREAM_IDS; id++) {
+        const struct stream_subscription *u = s->subscriptions[id];
+        if (!u) continue;
+        access_recheck_read(recheck, RESOURCE_QUEUE, stream_target_name(&u->from));
+        if (s->question.key == STREAM_SUBSCRIBE || s->question.key == STREAM_CONSUMER_UPDATE) continue;
+        if (access_recheck_take_refusal(recheck)) stream_revoke(s, &u->from);
+    }
 }
 
 static bool renew(struct stream_session *s, const struct stream_frame *f, const struct credentials *credentials)
@@ -109,13 +108,13 @@ static bool renew(struct stream_session *s, const struct stream_frame *f, const 
         else fail_login(s, f, delay_ms, &refusal);
         return true;
     }
-    bool checks = s->conn.phase == CONN_RUNNING && !access_is_rechecked(p) && p->renewals != renewals;
-    if (result == RULE_DONE && checks) result = access_check_vhost(p, access_vhost(p), &refusal);
+    bool checks = s->conn.phase == CONN_RUNNING && p->renewals != renewals;
+    if (result == RULE_DONE && checks) result = access_recheck(p, s->conn.now_ms, &refusal);
     if (rule_is_denied(result, &refusal)) {
         refuse(s, f, STREAM_VHOST_ACCESS_FAILURE, refusal_reason(&refusal));
         return true;
     }
-    if (result == RULE_DONE && checks) result = recheck_streams(s);
+    if (result == RULE_DONE && checks) result = recheck_publishers(s);
     if (result == RULE_WAIT) return stream_wait(s);
     stream_answer(s, f, STREAM_OK);
     return true;

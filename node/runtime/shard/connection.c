@@ -276,9 +276,9 @@ static void note_end(const struct connection *c)
     if (!c->session) return;
     session_info(c->session, &info);
     if (c->hidden || (!info.received_frames && !*info.ended)) return;
+    struct slice user = info.user.size ? info.user : buf_slice(&conn_of(c->session)->principal->refused_user);
     logger_printf(c->shard->settings->logger, *info.ended ? LOG_WARN : LOG_INFO, c->shard->id,
-                  "connection closed peer=\"%s\" user=%.*s reason=\"%s\"", info.peer, (int)info.user.size,
-                  (const char *)info.user.data,
+                  "connection closed peer=\"%s\" user=%.*s reason=\"%s\"", info.peer, SLICE_ARG(user),
                   without_quotes(*info.ended ? info.ended : "closed by the client", reason, sizeof reason));
 }
 

@@ -61,7 +61,6 @@ struct consumer {
     bool exclusive;
     uint16_t prefetch;
     uint16_t counts;          /* counts_queue() */
-    uint32_t checked_secrets; /* it has passed the checks of so many update-secret methods */
     struct log_consumer *log; /* it reads a log (channel_log.c); else NULL */
     struct slice arguments;   /* owned; for listings */
     uint8_t tag_size;

@@ -119,40 +119,27 @@ enum rule_result session_login_secure(struct amqp_session *s, struct slice respo
                                            .password = slice_of(response.data + size, response.size - size)});
 }
 
-/* Closes the channel if the user may no longer read from one of its consumers' queues. A consumer that has passed is
- * not checked again when update-secret is repeated after a wait. RULE_REFUSED means that the backend cannot decide. */
-static enum rule_result check_consumers(struct channel *ch)
+/* Closing the channel requeues its deliveries and tells the client why, which basic.cancel could not. */
+static void check_consumers(struct channel *ch, struct access_recheck *recheck)
 {
     struct amqp_session *s = ch->session;
-    struct refusal refusal;
-    struct consumer *c;
+    const struct consumer *c;
     uint64_t id;
     for (size_t cursor = 0; (c = map_u64_next(&ch->consumers, &cursor, &id));) {
         const struct queue_record *queue = topology_queue_by_id(access_topology(&s->principal), c->queue);
-        if (!queue || c->id == ch->reply_consumer || c->checked_secrets > s->secrets) continue;
-        enum rule_result result = access_check(&s->principal, AUTH_READ, RESOURCE_QUEUE, queue->name, &refusal);
-        if (rule_is_denied(result, &refusal)) {
-            channel_refuse(ch, &refusal);
-            return RULE_DONE;
-        }
-        if (result != RULE_DONE) return result;
-        c->checked_secrets = s->secrets + 1;
+        if (queue) access_recheck_read(recheck, RESOURCE_QUEUE, queue->name);
     }
-    return RULE_DONE;
+    const struct refusal *refusal = access_recheck_take_refusal(recheck);
+    if (!refusal) return;
+    s->class_id = s->method_id = 0; /* No method has caused it. */
+    channel_refuse(ch, refusal);
 }
 
 void session_list_consumers(void *session, struct access_recheck *recheck)
 {
-    struct amqp_session *s = session;
     struct channel *ch;
-    const struct consumer *c;
-    uint64_t id;
-    for (uint64_t at = 0; (ch = session_walk_channels(s, &at));) {
-        for (size_t cursor = 0; ch->state == CHANNEL_OPEN && (c = map_u64_next(&ch->consumers, &cursor, &id));) {
-            const struct queue_record *queue = topology_queue_by_id(access_topology(&s->principal), c->queue);
-            if (queue) access_recheck_read(recheck, RESOURCE_QUEUE, queue->name);
-        }
-    }
+    for (uint64_t at = 0; (ch = session_walk_channels(session, &at));)
+        if (ch->state == CHANNEL_OPEN) check_consumers(ch, recheck);
 }
 
 /* As in RabbitMQ, the secret is ignored by backends whose credentials do not expire. */
@@ -160,20 +147,16 @@ enum rule_result session_login_again(struct amqp_session *s, struct slice secret
 {
     struct principal *p = &s->principal;
     struct refusal refusal;
-    struct channel *ch;
     uint32_t delay_ms; /* A token cannot be guessed, so its refusal is not delayed. */
     enum rule_result result = RULE_DONE;
     if (access_has_token(p)) result = access_renew(p, &(struct credentials){.password = secret}, &delay_ms, &refusal);
-    if (result == RULE_DONE && !access_is_rechecked(p)) result = access_check_vhost(p, access_vhost(p), &refusal);
+    if (result == RULE_DONE) result = access_recheck(p, s->conn.now_ms, &refusal);
     if (rule_is_denied(result, &refusal)) {
         session_fail(s, AMQP_NOT_ALLOWED, "New secret was refused by one of the backends");
         return result;
     }
-    for (uint64_t at = 0; result == RULE_DONE && !access_is_rechecked(p) && (ch = session_walk_channels(s, &at));)
-        if (ch->state == CHANNEL_OPEN) result = check_consumers(ch);
     if (result == RULE_WAIT) return result;
     struct amqp_method ok = amqp_method_of(AMQP_CONNECTION_UPDATE_SECRET_OK);
     session_handshake_send(s, &ok);
-    s->secrets++;
     return RULE_DONE;
 }

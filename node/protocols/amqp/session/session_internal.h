@@ -58,7 +58,6 @@ struct amqp_session {
     uint16_t class_id, method_id; /* of the method in hand, for replies */
     const char *site_refusal;     /* TUNE and OPEN: nobody has logged in, and connection.open fails for this reason */
     uint64_t publish_check_ms;    /* when the oldest publishes are looked at next */
-    uint32_t secrets;             /* update-secret methods that were accepted */
     struct channel ***channels;   /* channels.c: pages of them, by number */
     size_t channel_pages;
     uint32_t channel_count;      /* also those that wait for the client's close-ok ... */

@@ -49,11 +49,17 @@ static void list_consumer(const struct amqp10_link *link, struct access_recheck 
 static void list_consumers(void *connection, struct access_recheck *recheck)
 {
     struct amqp10_connection *c = connection;
+    if (c->request.step) access_recheck_repeat(recheck);
     LIST_FOR(&c->turns, turn) {
-        const struct amqp10_link *link;
+        struct amqp10_link *link;
         uint64_t id;
-        for (size_t at = 0; (link = map_u64_next(&amqp10_session_at(turn)->consumers, &at, &id));)
+        for (size_t at = 0; (link = map_u64_next(&amqp10_session_at(turn)->consumers, &at, &id));) {
+            if (link->state == AMQP10_ATTACHING) access_recheck_repeat(recheck);
+            if (!amqp10_link_is_open(link)) continue;
             list_consumer(link, recheck);
+            const struct refusal *refusal = access_recheck_take_refusal(recheck);
+            if (refusal) amqp10_link_detach(link, amqp10_fault_of(refusal));
+        }
     }
 }
 

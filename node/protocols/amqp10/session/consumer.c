@@ -62,11 +62,21 @@ static void mark_changed(struct amqp10_link *link)
     if (list_empty(&credit->changed)) list_append(&link->session->changed_credit, &credit->changed);
 }
 
+/* Attaching a subscription by its name checks only its queue, so that a user who has lost the topic can still
+ * unsubscribe. Receiving needs the topic too. A refusal of the whole connection is left to its next check. */
+static void recheck(const struct amqp10_link *link)
+{
+    struct amqp10_connection *c = link->session->connection;
+    struct refusal refusal;
+    (void)access_recheck(&c->principal, c->conn.now_ms, &refusal);
+}
+
 /* Part 2.6.7 of the standard: the deliveries that the client had not seen yet have used some of its credit. */
 static void take_flow(struct amqp10_link *link, const struct amqp10_flow *flow)
 {
     uint32_t in_flight = link->delivery_count - flow->delivery_count.value, given = flow->link_credit.value;
-    if (flow->link_credit.present) link->credit = given > in_flight ? given - in_flight : 0;
+    if (link->subscription.is_lookup && !link->delivery_count && !link->credit && given) recheck(link);
+    if (flow->link_credit.present && link->state != AMQP10_DETACHING) link->credit = given > in_flight ? given - in_flight : 0;
     link->drain = flow->drain;
     link->owes_flow |= flow->drain || flow->echo;
     link->queue_credit.answered = false;

@@ -134,35 +134,6 @@ bool amqp10_call_read_body(struct amqp10_call *call, const struct amqp10_call_ke
 
 /* --- Tokens --- */
 
-/* The address of a subscriber names an exchange and a key, and its queue is only a means. */
-static enum rule_result check_consumer(struct principal *p, const struct amqp10_link *link, struct refusal *refusal)
-{
-    struct slice queue = amqp10_name_slice(&link->queue_name), exchange = amqp10_name_slice(&link->node.exchange);
-    if (topology_is_reply_queue(queue)) return RULE_DONE;
-    enum rule_result result = access_check(p, AUTH_READ, RESOURCE_QUEUE, queue, refusal);
-    if (result != RULE_DONE || link->node.kind != AMQP10_ADDRESS_EXCHANGE) return result;
-    result = access_check(p, AUTH_READ, RESOURCE_EXCHANGE, exchange, refusal);
-    uint8_t space[TOPOLOGY_NAME_MAX];
-    struct slice key;
-    for (unsigned i = 0; result == RULE_DONE && amqp10_address_binding_key(&link->node, i, space, &key); i++)
-        result = access_check_topic(p, AUTH_READ, exchange, key, refusal);
-    return result;
-}
-
-static enum rule_result check_consumers(struct amqp10_connection *c, struct refusal *refusal)
-{
-    if (access_is_rechecked(&c->principal)) return RULE_DONE;
-    enum rule_result result = access_check_vhost(&c->principal, access_vhost(&c->principal), refusal);
-    LIST_FOR(&c->turns, turn) {
-        const struct amqp10_link *link;
-        uint64_t id;
-        for (size_t at = 0;
-             result == RULE_DONE && (link = map_u64_next(&amqp10_session_at(turn)->consumers, &at, &id));)
-            result = check_consumer(&c->principal, link, refusal);
-    }
-    return rule_is_undecided(result, refusal) ? RULE_DONE : result;
-}
-
 /* Publishers need no check here, because the permission for each message is checked when it arrives. */
 static enum amqp10_progress put_token(struct amqp10_call *call)
 {
@@ -175,8 +146,8 @@ static enum amqp10_progress put_token(struct amqp10_call *call)
     if (!amqp10_next(&r, &token) || (token.type != AMQP10_BINARY && token.type != AMQP10_STRING))
         return amqp10_call_fail(call, STATUS_BAD_REQUEST, "the body must be the token, as binary");
     struct credentials credentials = {.user = access_user(&c->principal), .password = token.bytes};
-    enum rule_result result =
-        begins ? access_renew(&c->principal, &credentials, &delay_ms, &refusal) : check_consumers(c, &refusal);
+    enum rule_result result = begins ? access_renew(&c->principal, &credentials, &delay_ms, &refusal)
+                                     : access_recheck(&c->principal, c->conn.now_ms, &refusal);
     if (result == RULE_REFUSED)
         return amqp10_fail_after(c, FAULT(CONDITION_UNAUTHORIZED, "%s", refusal_reason(&refusal)), delay_ms);
     return result == RULE_DONE && !begins ? amqp10_call_respond(call, STATUS_NO_CONTENT)

@@ -67,6 +67,7 @@ void conn_registry_changed(struct session *session, uint64_t now_ms)
 {
     struct conn *c = conn_of(session);
     struct refusal refusal;
+    c->now_ms = now_ms;
     if (c->phase == CONN_RUNNING && access_check_connection(c->principal, now_ms, &refusal) != RULE_DONE &&
         !conn_defers_close(c, refusal_reason(&refusal)))
         session_close(session, REFUSED_BY_SITE, refusal_reason(&refusal), now_ms);

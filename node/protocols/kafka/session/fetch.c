@@ -25,8 +25,8 @@ struct fetch {
     uint64_t bytes, wait_until_ms;
     uint32_t start; /* The partition that is served first. */
     bool has_asked;
-    bool is_limited;           /* A batch did not fit, so waiting for `min_bytes` could be in vain. */
-    uint64_t registry_version; /* With which the permissions were checked. */
+    bool is_limited;      /* A batch did not fit, so waiting for `min_bytes` could be in vain. */
+    struct permit permit; /* For the permissions of all partitions. */
 };
 
 static uint32_t clamp(int32_t value, uint32_t max)
@@ -57,7 +57,7 @@ static struct fetch *create(struct kafka_session *s, struct kafka_request *r)
     f->max_bytes = clamp(request->max_bytes, READ_BYTES_MAX);
     f->min_bytes = clamp(request->min_bytes, f->max_bytes ? f->max_bytes : 1);
     f->wait_until_ms = s->conn.now_ms + clamp(request->max_wait_ms, WAIT_MAX_MS);
-    f->registry_version = registry_version(access_topology(&s->principal));
+    f->permit = access_permit(&s->principal, s->conn.now_ms);
     return f;
 }
 
@@ -240,7 +240,7 @@ static void check_again(struct fetch *f, struct read_partition *p)
     struct kafka_session *s = f->plan.session;
     if (!topology_queue_by_id(access_topology(&s->principal), p->stream)) {
         error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    } else if (f->registry_version != registry_version(access_topology(&s->principal))) {
+    } else if (!access_permit_holds(&s->principal, &f->permit, s->conn.now_ms)) {
         if (kafka_find_partition(s, p->topic, p->index, KAFKA_USE_READ, &stream, &error) == RULE_WAIT)
             error = KAFKA_NOT_LEADER_OR_FOLLOWER;
     }

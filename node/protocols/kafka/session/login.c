@@ -67,7 +67,7 @@ static enum rule_result log_in(struct kafka_session *s, struct attempt *a)
         s->core->is_authenticated = true;
     }
     if (!renews) return open_connection(s, a);
-    return access_is_rechecked(p) ? RULE_DONE : access_check_vhost(p, access_vhost(p), &a->refusal);
+    return access_recheck(p, s->conn.now_ms, &a->refusal);
 }
 
 enum kafka_progress kafka_log_in_without_sasl(struct kafka_session *s)

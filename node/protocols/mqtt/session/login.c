@@ -45,7 +45,10 @@ enum mqtt_progress mqtt_log_in(struct mqtt_session *s, const struct mqtt_connect
     named.user = mqtt_choose_vhost(&s->principal, s->settings, c->has_user ? c->user : slice_str(""), &vhost);
     buf_close(&vhost);
     const char *fault = choose_credentials(s, &named, &credentials);
-    if (fault) return mqtt_fail(s, MQTT_BAD_CREDENTIALS, "%s", fault);
+    if (fault) {
+        access_note_refused_user(&s->principal, named.user);
+        return mqtt_fail(s, MQTT_BAD_CREDENTIALS, "%s", fault);
+    }
     s->by_certificate = credentials.certificate;
     enum rule_result result = access_login(&s->principal, &credentials, &delay_ms, &refusal);
     if (result != RULE_REFUSED) return mqtt_follow(s, result, &refusal);
@@ -172,6 +175,9 @@ void mqtt_list_consumers(void *session, struct access_recheck *recheck)
         if (reply == AUTH_UNKNOWN) return;
         if (reply == AUTH_NO) revoke_will(s);
     }
+    if (s->request.step || s->request.batch) access_recheck_repeat(recheck);
+    if (s->conn.phase != CONN_RUNNING) return; /* CONNECT has yet to drop the subscriptions that are no longer allowed. */
+    if (mqtt_consumer_of(s, slice_str(""))) access_recheck_read(recheck, RESOURCE_QUEUE, buf_slice(&s->queue_name));
     for (struct reader r = reader_of(buf_slice(&s->subscriptions)); mqtt_subscription_next(&r, &sub);) {
         access_recheck_read(recheck, RESOURCE_QUEUE, mqtt_queue_of(s, sub.filter, &space));
         access_recheck_binding(recheck, mqtt_exchange(s), mqtt_key_of(s, sub.filter, &space));
@@ -198,24 +204,14 @@ static enum mqtt_progress renew(struct mqtt_session *s, const struct mqtt_packet
     return mqtt_follow(s, result, &refusal);
 }
 
-static enum rule_result recheck_access(struct mqtt_session *s, struct refusal *refusal)
-{
-    struct mqtt_subscription sub;
-    struct reader r = reader_of(buf_slice(&s->subscriptions));
-    if (access_is_rechecked(&s->principal)) return RULE_DONE;
-    enum rule_result result = access_check_vhost(&s->principal, access_vhost(&s->principal), refusal);
-    while (result == RULE_DONE && mqtt_subscription_next(&r, &sub))
-        result = mqtt_check_subscription(s, sub.filter, refusal);
-    return rule_is_undecided(result, refusal) ? RULE_DONE : result;
-}
-
 enum mqtt_progress mqtt_on_auth(struct mqtt_session *s, const struct mqtt_packet *p)
 {
     struct refusal refusal = {0};
     size_t start = s->conn.output.size;
     if (s->request.step == RENEW) return renew(s, p);
     if (s->request.step == CHECK_WILL) return mqtt_follow(s, recheck_will(s), &refusal);
-    if (s->request.step == CHECK_ACCESS) return mqtt_follow(s, recheck_access(s, &refusal), &refusal);
+    if (s->request.step == CHECK_ACCESS)
+        return mqtt_follow(s, access_recheck(&s->principal, s->conn.now_ms, &refusal), &refusal);
     buf_clear(&s->properties);
     mqtt_put_text(&s->properties, MQTT_AUTH_METHOD, slice_str(MQTT_TOKEN_METHOD));
     mqtt_put_notice(&s->conn.output, MQTT_AUTH, MQTT_SUCCESS, buf_slice(&s->properties));

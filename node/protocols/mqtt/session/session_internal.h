@@ -319,8 +319,6 @@ enum mqtt_progress mqtt_activate_subscription(struct mqtt_session *s, const stru
                                               bool existed);
 /* Puts a recorded subscription into effect. With an empty filter, it only consumes from the session's queue. */
 enum mqtt_progress mqtt_restore_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub);
-/* Checks the permissions that a subscription needs as long as it lasts. */
-enum rule_result mqtt_check_subscription(struct mqtt_session *s, struct slice filter, struct refusal *refusal);
 /* Closes the connection if an operator has removed a subscription's binding. */
 void mqtt_check_bindings(struct mqtt_session *s);
 

@@ -59,7 +59,7 @@ static struct binding binding_of(const struct mqtt_session *s, struct slice queu
     return (struct binding){.source = mqtt_exchange(s), .destination = queue, .routing_key = key};
 }
 
-enum rule_result mqtt_check_subscription(struct mqtt_session *s, struct slice filter, struct refusal *refusal)
+static enum rule_result check_subscription(struct mqtt_session *s, struct slice filter, struct refusal *refusal)
 {
     struct mqtt_name queue, key;
     struct binding binding = binding_of(s, mqtt_queue_of(s, filter, &queue), mqtt_key_of(s, filter, &key));
@@ -83,7 +83,7 @@ static enum mqtt_progress check_access(struct mqtt_session *s, const struct want
     bool is_new_share = mqtt_filter_is_shared(w->sub->filter) && !mqtt_consumer_of(s, w->sub->filter);
     if (is_new_share && !w->is_restored && s->consumer_count + s->request.batch->new_shares >= MQTT_CONSUMERS_MAX)
         return finish(s, MQTT_QUOTA_EXCEEDED);
-    enum rule_result result = mqtt_check_subscription(s, w->sub->filter, &refusal);
+    enum rule_result result = check_subscription(s, w->sub->filter, &refusal);
     if (result == RULE_DONE && !w->is_restored)
         result = access_check(&s->principal, AUTH_CONFIGURE, RESOURCE_QUEUE, w->queue, &refusal);
     if (result == RULE_DONE) result = declare_find_exchange(&s->principal, mqtt_exchange(s), &refusal);

@@ -101,6 +101,12 @@ static inline bool fake_admit(void *self, struct slice user, bool loopback)
     return slice_is(user, "guest");
 }
 
+static inline void fake_random(void *self, void *bytes, size_t size)
+{
+    (void)self;
+    memset(bytes, 0, size);
+}
+
 static inline uint32_t fake_logged_in(void *self, struct slice address, struct slice user, bool welcome)
 {
     (void)self, (void)address, (void)user, (void)welcome;
@@ -344,6 +350,7 @@ static inline void harness_init(struct harness *h)
         .admit = fake_admit,
         .logged_in = fake_logged_in,
         .auth = fake_auth,
+        .random_bytes = fake_random,
         .count = fake_count,
         .entered = fake_entered,
         .refused = fake_refused,

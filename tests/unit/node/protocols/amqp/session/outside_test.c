@@ -39,6 +39,12 @@ static enum auth_word fake_outside(void *self, struct slice question, struct sli
     return AUTH_UNKNOWN;
 }
 
+static enum auth_word fake_prefetch(void *self, struct slice question, uint64_t since_ms)
+{
+    (void)since_ms;
+    return fake_outside(self, question, NULL);
+}
+
 static void fake_ask(void *self, struct backend_channel *c, struct slice question)
 {
     struct harness *h = self;
@@ -66,6 +72,7 @@ static void begin(struct harness *h, const struct auth_chain_entry *ways, size_t
     h->settings.topics_outside = true;
     h->backend.outside = fake_outside;
     h->backend.ask = fake_ask;
+    h->backend.prefetch = fake_prefetch;
     h->backend.may_come = fake_may_come;
     said_count = 0;
     say_bytes(h, "AMQP\0\0\x09\1", 8);
@@ -242,7 +249,7 @@ static void a_server_named_queue_keeps_its_name_while_it_waits(void **state)
     harness_close(&h);
 }
 
-static void a_new_secret_waits_for_the_permissions_of_consumers(void **state)
+static void a_consumer_ends_only_when_the_server_denies_it(void **state)
 {
     (void)state;
     struct harness h;
@@ -253,11 +260,14 @@ static void a_new_secret_waits_for_the_permissions_of_consumers(void **state)
     hears(&h, "1 basic.consume-ok consumer_tag=\"c\"");
     said_count--; /* The cached reply has expired. */
     say_empty(&h, 0, AMQP_CONNECTION_UPDATE_SECRET);
-    hears_nothing(&h);
-    says(RESOURCE("queue", "q", "read"), AUTH_NO, "");
-    answer(&h);
-    assert_non_null(strstr(harness_line(&h), "1 channel.close reply_code=403"));
     hears(&h, "0 connection.update-secret-ok");
+    says(RESOURCE("queue", "q", "read"), AUTH_FAILED, "");
+    session_tick(h.session, h.now_ms += 1000);
+    hears_nothing(&h);
+    said[said_count - 1].word = AUTH_NO;
+    session_tick(h.session, h.now_ms += 1000);
+    assert_non_null(strstr(harness_line(&h), "1 channel.close reply_code=403"));
+    hears_nothing(&h);
     harness_close(&h);
 }
 
@@ -290,7 +300,7 @@ int main(void)
         cmocka_unit_test(routing_keys_of_a_topic_exchange_are_asked_about),
         cmocka_unit_test(who_left_while_the_word_was_out_is_forgotten),
         cmocka_unit_test(a_server_named_queue_keeps_its_name_while_it_waits),
-        cmocka_unit_test(a_new_secret_waits_for_the_permissions_of_consumers),
+        cmocka_unit_test(a_consumer_ends_only_when_the_server_denies_it),
         cmocka_unit_test(a_delegate_has_the_permissions_of_its_owner),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

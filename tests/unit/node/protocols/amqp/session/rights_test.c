@@ -340,8 +340,8 @@ static void a_new_secret_is_held_against_the_rights_of_now(void **state)
     permit(&h, "", "", "^kept$");
     say(&h, 0, &m);
     assert_non_null(strstr(harness_line(&h),
-                           "2 channel.close reply_code=403 reply_text=\"ACCESS_REFUSED - read access to "
-                           "queue 'lost' in vhost '/' refused for user 'guest'\""));
+                           "2 channel.close reply_code=403 reply_text=\"ACCESS_REFUSED - user 'guest' has lost "
+                           "read access to queue 'lost' in vhost '/'\""));
     hears(&h, "0 connection.update-secret-ok");
     struct topology_command c = registry_clear_command(REGISTRY_PERMISSION, slice_str("/"), slice_str("guest"), none);
     harness_apply(&h, &c, &r);
