@@ -72,6 +72,7 @@ foreach(rung wire sim fuzz bench)
 endforeach()
 
 warren_test(unit/node/queue/machine/private_headers ${CMAKE_CURRENT_SOURCE_DIR}/lint/machine_parts.py)
+warren_test(unit/lint/old_levels ${CMAKE_CURRENT_SOURCE_DIR}/lint/old_levels_test.py)
 
 add_library(tsan_support OBJECT EXCLUDE_FROM_ALL lib/tsan_support.c)
 if(WARREN_SANITIZE STREQUAL thread)

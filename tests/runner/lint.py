@@ -86,6 +86,7 @@ def all_checks(build: str, deep: bool, cache: lint_cache.Cache) -> Iterator[Chec
                 [name for name in project_files() if name.startswith(PLAYBOOKS)])
     yield Check("eslint", [str(ESLINT), "--config", ESLINT_CONFIG, *new["script"]], [ESLINT_CONFIG, *new["script"]])
     yield Check("layers", ["python3", "tests/lint/layers.py"], [name for name in project_files() if name.endswith((".c", ".h", ".py"))])
+    yield Check("old-levels", ["python3", "tests/lint/old_levels.py"], [name for name in project_files() if name.endswith((".c", ".h"))])
     yield Check("imports", ["python3", "tests/lint/imports.py"], files["python"])
     yield from c_checks(new["c"], build, deep, cache)
 

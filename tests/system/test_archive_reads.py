@@ -116,10 +116,10 @@ def test_base_copy_is_a_backup(tmp_path):
 @pytest.mark.long
 @pytest.mark.limit(900)
 def test_during_an_upgrade(tmp_path):
-    """Version 1.0 reads a base copy that an upgraded node takes beside it, and nodes of both versions give the same export"""
-    if not last_release.is_available(last_release.VERSION_1_0):
-        pytest.skip(f"the history of this checkout does not have {last_release.VERSION_1_0}")
-    program = last_release.binary(last_release.VERSION_1_0)
+    """The last release reads a base copy that an upgraded node takes beside it, and nodes of both versions give the same export"""
+    if not last_release.is_available(last_release.LATEST):
+        pytest.skip(f"the history of this checkout does not have {last_release.LATEST}")
+    program = last_release.binary(last_release.LATEST)
     with mock_store.running() as store, places.running_cluster(haproxy=False, binary=program, settings=GROUPS) as made:
         new, old, made.binary = made.nodes[0], made.nodes[1], str(kit.binary())
         bodies = [b"small", random.randbytes(5 << 20)]

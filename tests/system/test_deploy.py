@@ -270,14 +270,14 @@ def test_containers_have_strict_permissions():
         assert "WARREN_STRICT_PERMISSIONS" in "".join(path.read_text() for path in DEPLOY.glob(name)), name
 
 
-def test_no_rolling_upgrade_from_before_1_0(tmp_path):
-    """ha/deploy changes neither the package nor the files of a running node older than 1.0, and gives the upgrade path"""
+def test_no_rolling_upgrade_from_before_1_2(tmp_path):
+    """ha/deploy changes neither the package nor the files of a running node older than 1.2, and gives the upgrade path"""
     functions = (DEPLOY / "ansible/roles/warren/files/on_server.sh").read_text().partition("\nwhile [ $# -gt 0 ]")[0]
-    for version, runs, refused in ("0.1.0+1.89d7b1b4", "true", True), ("0.1.0", "false", False), ("1.0.0", "true", False):
+    for version, runs, refused in ("0.1.0", "true", True), ("1.1.0", "true", True), ("1.1.0", "false", False), ("1.2.0", "true", False):
         stubs = f"dry_run=yes; runs() {{ {runs}; }}; installed_version() {{ echo {version}; }}"
-        for step in "install_package 1.1.0 warren.deb", "put 0640 warren.conf":
+        for step in "install_package 1.3.0 warren.deb", "put 0640 warren.conf":
             done = subprocess.run(["sh", "-c", f"{functions}\n{stubs}\n{step}"], input="", cwd=tmp_path, capture_output=True, text=True)
-            assert (done.returncode, "Upgrade to 1.0 first" in done.stderr, "would" in done.stdout) == (refused, refused, not refused), done
+            assert (done.returncode, "Upgrade to 1.2 first" in done.stderr, "would" in done.stdout) == (refused, refused, not refused), done
 
 
 def test_comments_restart_nothing():

@@ -6,10 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import kit
-import places
 from http_api import Api
 from queue_kit import fill
-from release_kit import binary_of
 
 SMALL_NODE = {"total_memory_available_override_value": "512MiB"}
 NAMES = [f"q{number:03}" for number in range(560)]
@@ -86,33 +84,6 @@ def test_statistics_of_many_exchanges():
 
         with ThreadPoolExecutor(4) as agents:
             assert all(agents.map(lambda agent: kit.wait_for(f"reply {agent}", lambda: is_complete(agent)), range(4)))
-
-
-@pytest.mark.long
-def test_statistics_beside_version_1():
-    """During an upgrade, old and new nodes both show the statistics of all nodes"""
-    old = binary_of("d3352f2d")
-    with places.prepared_cluster(binary=old, settings={"management.rates_mode": "detailed", "cluster.groups": 2}) as cluster, \
-            kit.explained(cluster):
-        kit.start(cluster, *cluster.nodes)
-        kit.terminate(cluster.nodes[2])
-        cluster.binary = str(kit.binary())
-        kit.start(cluster, cluster.nodes[2])
-        with kit.connected(cluster.nodes[0]) as first, kit.connected(cluster.nodes[2]) as last:
-            kit.declare(first, "log", arguments={"x-queue-type": "stream"})
-            first.call(1, "queue.bind", queue="log", exchange="amq.fanout")
-            for connection in first, last:
-                kit.publish(connection, "", kit.numbered(3), exchange="amq.fanout")
-            for connection in first, last:
-                connection.call(1, "basic.qos", prefetch_count=10)
-                connection.call(1, "basic.consume", queue="log", arguments={"x-stream-offset": "first"})
-
-            def counts(api):
-                exchange, stream = api.get("/exchanges/%2F/amq.fanout"), api.get("/queues/%2F/log")
-                return (exchange["message_stats"]["publish_in"], [flow["stats"]["publish"] for flow in exchange["outgoing"]],
-                        len(stream["readers"]), stream["message_stats"]["deliver"], api.get("/vhosts")[0]["message_stats"]["deliver"])
-
-            kit.wait_for("the sums", lambda: all(counts(Api(node)) == (6, [6], 2, 12, 12) for node in cluster.nodes))
 
 
 def test_many_users():

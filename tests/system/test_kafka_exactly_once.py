@@ -17,14 +17,12 @@ from typing import Any
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Producer, TopicPartition
-from kafka.protocol.admin import ApiVersionRequest
 
 import kafka_kit
 import kit
 import places
 from cluster_kit import level_of
 from kafka_kit import create_topic, java_command, kafka_cluster, produce, read
-from kafka_requests import Connection
 from namespaces import Namespaces
 from ports import free_base_port
 from release_kit import binary_of
@@ -285,24 +283,3 @@ def test_topics_of_a_release(release: str) -> None:
         assert (kafka_kit.fields(old), [record.offset() for record in old]) == (kafka_kit.RECORDS, list(range(len(old))))
         assert [record.value() for record in (new, *read(cluster.kafka, "orders", 1, 1))] == [b"committed"] * 2
         assert kafka_kit.committed(cluster.kafka, "billing", "orders", 2) == {0: 7}
-
-
-def offered_versions(node: Any) -> set[tuple[int, int, int]]:
-    with Connection(node.kafka) as client:
-        return set(client.ask(ApiVersionRequest[0]()).api_versions)
-
-
-@pytest.mark.long
-@pytest.mark.limit(600)
-def test_versions_during_an_upgrade() -> None:
-    """A node offers the request versions of 1.1 until all are upgraded, because a client may use them with any node"""
-    with places.prepared_cluster(3, False, "balance", binary_of("a0778a49f"), {"cluster.groups": "3"}) as cluster, kit.explained(cluster):
-        kafka_kit.serve(cluster)
-        kit.start(cluster, *cluster.nodes)
-        first, *others = cluster.nodes
-        old, cluster.binary = offered_versions(first), str(kit.binary())
-        kit.restart(cluster, first)
-        assert old <= offered_versions(first)
-        for node in others:
-            kit.restart(cluster, node)
-        kit.wait_for("Produce 12", lambda: (0, 0, 12) in offered_versions(first))

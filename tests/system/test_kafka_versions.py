@@ -220,10 +220,10 @@ def test_java_client() -> None:
 @pytest.mark.limit(900)
 def test_rolling_upgrade() -> None:
     """An upgraded node serves the newer requests beside nodes of the last release, and a topic keeps its ID"""
-    if not last_release.is_available(last_release.VERSION_1_0):
-        pytest.skip(f"the history of this checkout does not have {last_release.VERSION_1_0}")
+    if not last_release.is_available(last_release.LATEST):
+        pytest.skip(f"the history of this checkout does not have {last_release.LATEST}")
     settings = {"kafka.initial_rebalance_delay_ms": "0"}
-    old = last_release.binary(last_release.VERSION_1_0)
+    old = last_release.binary(last_release.LATEST)
     with places.prepared_cluster(3, False, "balance", old, settings) as cluster, kit.explained(cluster):
         kafka_kit.serve(cluster)
         kit.start(cluster, *cluster.nodes)

@@ -3,14 +3,12 @@
 import pytest
 
 import kit
-import places
 import witness_kit
 from ctl_kit import DATA, UNAVAILABLE
 from link_kit import shovel_queues
 from load_kit import Load, check_nothing_lost
 from procedure_kit import replace_server
-from release_kit import binary_of, last_release
-from rolling_kit import begin_rotation, end_rotation, rolling, wait_for_verdict
+from rolling_kit import begin_rotation, end_rotation, wait_for_verdict
 
 SETTINGS = {"cluster.groups": 2}
 SHOVEL = {"shovel.s.src-uri": "amqp://", "shovel.s.src-exchange": "amq.direct", "shovel.s.dest-uri": "amqp://",
@@ -58,19 +56,3 @@ def test_witness_and_empty_server():
         kit.restart(made, witness)
         wait_for_verdict(witness, 0, "The old secret can be removed")
         check_nothing_lost(first, load)
-
-
-@pytest.mark.long
-@pytest.mark.limit(300)
-def test_beside_version_1_1():
-    """Nodes with two secrets work with a node of 1.1.0, which prevents the removal of the old one"""
-    with places.running_cluster(haproxy=False, binary=binary_of(last_release.LATEST), settings=SETTINGS) as made, kit.explained(made):
-        made.binary = str(kit.binary())
-        begin_rotation(made)
-        for node in made.nodes[:2]:
-            kit.restart(made, node)
-        for node in made.nodes:
-            wait_for_verdict(node, UNAVAILABLE, f"{made.nodes[2].name} does not reply, or runs a version before 1.2")
-        rolling(made)
-        wait_for_verdict(made.nodes[0], 0, "The old secret can be removed")
-        assert not any("cluster.secret_file differs" in kit.read_log(node) for node in made.nodes)

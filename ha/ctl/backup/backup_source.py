@@ -37,8 +37,7 @@ class BaseCopy:
         if sources:
             query["sources"] = sources
         self.facts: dict[str, typing.Any] = api.post(f"/api/backup/begin?{urllib.parse.urlencode(query)}".rstrip("?"))
-        # A cluster below that level has returned to disks from before its upgrade, and may not know the question.
-        self.lacks_previous: bool = "previous_cut" in query and (self.facts["level"] < LEVEL_OF_HISTORY or self.facts["lacks_previous"])
+        self.lacks_previous: bool = "previous_cut" in query and self.facts["lacks_previous"]
         api.timeout = READ_TIMEOUT
         self._name = {"base": self.facts["base"]}
         self._kept = time.monotonic()

@@ -61,7 +61,7 @@ def is_for_person(call: Call) -> bool:
 
 
 def report_of(call: Call) -> Json:
-    """Returns no figures for an older version, or without a leader of the meta group."""
+    """Returns no figures without a leader of the meta group."""
     try:
         return dict(call.api.get("/api/cluster/placement"))
     except Refused:
@@ -122,7 +122,7 @@ def describe(move: Json, names: dict[int, str]) -> str:
 
 
 def queue_moves(call: Call) -> list[Json]:
-    """Returns the moves of a rebalance. An older node has no such list, and only administrators may read it."""
+    """Returns the moves of a rebalance. Only administrators may read them."""
     try:
         return list(call.api.get("/api/rebalance/queues"))
     except Refused:

@@ -1,6 +1,4 @@
-"""One node's turn in a rolling restart: the checks, the drain, the operator's command, and the waits after it.
-
-It uses only routes that version 1.0 has too."""
+"""One node's turn in a rolling restart: the checks, the drain, the operator's command, and the waits after it."""
 
 import os
 import subprocess

@@ -17,7 +17,7 @@ def obstacles(members: list[dict[str, typing.Any]], reports: dict[str, Report]) 
     for member in members:
         name, report = member["name"], reports.get(member["name"])
         if report is None:
-            yield f"{name} does not reply, or runs a version before 1.2" if member["running"] else f"{name} is down"
+            yield f"{name} does not reply" if member["running"] else f"{name} is down"
             continue
         if others := [other for other in report["peers_without_secret"] if other in reports]:
             yield f"{name} is not connected with its current secret to {', '.join(others)}"

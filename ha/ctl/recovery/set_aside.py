@@ -105,7 +105,7 @@ def _row(entry: Json) -> Json:
 def _list(call: Call) -> Rows:
     found = _fetch(call)
     if found["silent_nodes"]:
-        damage.warn(call, f"the list may be incomplete. Nodes that are down or run an older version: {found['silent_nodes']}")
+        damage.warn(call, f"the list may be incomplete. Nodes that do not reply: {found['silent_nodes']}")
     return Rows(COLUMNS, [_row(entry) for entry in found["entries"]], listing=True)
 
 

@@ -1,7 +1,7 @@
 """Keeps `standby follow --discard` from deleting what a partial export has left behind.
 
-Scripts rely on the exit code 0 of such an export, so the site's nodes keep a note of it. If they cannot, because their disks are full or
-they have version 1.0, the note is a file of the user.
+Scripts rely on the exit code 0 of such an export, so the site's nodes keep a note of it. If they cannot, because their disks are full,
+the note is a file of the user.
 """
 
 import contextlib

@@ -38,7 +38,6 @@ static void put_readers(json_t *queue, const json_t *row)
     /* The number so far is that of Kafka's consumers, which includes the members of groups that are not fetching. */
     if (count > json_get_u64(queue, "consumers")) json_put(queue, "consumers", json_number(count));
     const json_t *unreadable = json_object_get(queue, LOG_UNREADABLE);
-    if (!unreadable) unreadable = json_object_get(queue, "offset_gaps"); /* Version 1.1 describes no more. */
     json_put(queue, "max_offset_lag", json_number(log_lag(unreadable, lowest, end)));
     json_object_del(queue, LOG_UNREADABLE);
 }

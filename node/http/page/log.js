@@ -49,7 +49,7 @@ const READERS = [
 export async function logReaders(q, mayReset) {
     const tracking = await tryGet(`${path("stream", q.vhost, q.name)}/tracking`, {}),
         stored = Object.entries(tracking.offsets ?? {}).map(([name, offset]) => ({name, offset})),
-        unreadable = tracking.unreadable_offsets ?? q.offset_gaps ?? [], // A leader of version 1.1 sends none.
+        unreadable = tracking.unreadable_offsets ?? [],
         rows = [...(q.consumer_details ?? [])].sort((a, b) => (b.offset_lag ?? 0) - (a.offset_lag ?? 0));
     return [
         h("h2", {}, `Consumers (${count(q.consumers)})`),

@@ -109,7 +109,7 @@ static enum rule_result check_argument(const struct principal *p, struct slice q
     if (!is_implemented)
         return rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED, "argument '%s' of queue '%.*s' in vhost '%.*s'",
                            row->argument, SLICE_ARG(queue), SLICE_ARG(p->vhost));
-    if (row->level >= LEVEL_OF_VERSION_1_1 && !setting_is_available(row, topology_level(access_topology(p))))
+    if (row->level > LEVEL_OLDEST_PEER && !setting_is_available(row, topology_level(access_topology(p))))
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "argument '%s' requires feature level %d; start and upgrade all nodes first", row->argument,
                            row->level);
@@ -154,18 +154,12 @@ static enum rule_result check_size(struct slice arguments, const char *key, int6
                        (long long)most);
 }
 
-/* Nodes of version 1.0 would keep a smaller window without saying so. */
-static enum rule_result check_window(const struct principal *p, struct slice arguments, struct refusal *refusal)
-{
-    bool is_upgraded = topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1_1;
-    return check_size(arguments, "x-cache-size", is_upgraded ? EXCHANGE_WINDOW_MAX : OLD_WINDOW_MAX, refusal);
-}
-
 enum rule_result arguments_check_exchange_bounds(const struct principal *p, struct slice type, struct slice arguments,
                                                  struct refusal *refusal)
 {
+    (void)p;
     if (slice_is(type, "x-delayed-message")) amqp_table_find_string(arguments, "x-delayed-type", &type);
-    if (slice_is(type, "x-message-deduplication")) return check_window(p, arguments, refusal);
+    if (slice_is(type, "x-message-deduplication")) return check_size(arguments, "x-cache-size", EXCHANGE_WINDOW_MAX, refusal);
     if (slice_is(type, "x-recent-history"))
         return check_size(arguments, "x-recent-history-length", EXCHANGE_HISTORY_MAX, refusal);
     return RULE_DONE;
@@ -191,7 +185,7 @@ enum rule_result arguments_check_queue(struct principal *p, struct slice queue, 
     }
     if (is_stream) return check_stream_support(p, queue, arguments, refusal);
     bool deduplicates = is_switched_on(setting_of_argument(slice_str("x-cache-size")), arguments);
-    return deduplicates ? check_window(p, arguments, refusal) : RULE_DONE;
+    return deduplicates ? check_size(arguments, "x-cache-size", EXCHANGE_WINDOW_MAX, refusal) : RULE_DONE;
 }
 
 enum rule_result arguments_check_stream_sizes(struct slice arguments, struct refusal *refusal)

@@ -136,7 +136,6 @@ void publish_half_route(const struct principal *p, const struct publish_request 
     command->id = amqp_half_id(&plan->half);
     uint32_t group = topology_home_group(access_topology(p), access_vhost(p), command->id);
     publish_redirect(plan, (struct route_store){.group = group, .kind = ROUTE_STORE_HALF});
-    if (topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1_1)
-        plan->store.length = half_realm_of(access_realm(&p->identity));
+    plan->store.length = half_realm_of(access_realm(&p->identity));
     plan->message.publish.half = command;
 }

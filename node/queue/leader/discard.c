@@ -16,15 +16,10 @@ static struct host *host_of(struct broker *b, uint32_t group)
     return h && h->queues ? h : NULL;
 }
 
-static bool has_version_1(const struct host *h)
-{
-    return topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1;
-}
-
 static bool can_become_gap(const struct host *h, const struct group_lost_item *item)
 {
     return item->kind == CONTENT_STREAM_BATCH && item->label == GROUP_LOST_HAS_EXTENT && !(item->queue & TRACE_OWNER) &&
-           has_version_1(h);
+           topology_level_is_supported(h->broker->params.topology);
 }
 
 /* Returns false if the item belongs to a part of a stream that has been deleted since. */
@@ -162,45 +157,25 @@ enum discard_state broker_discard(struct broker *b, struct discard_request *requ
 
 /* --- setting aside --- */
 
-static bool may_set_aside(struct host *h, struct group_status *status)
+static bool may_set_aside(struct host *h)
 {
-    if (!h->queues || !group_lost(h->group)->total || !has_version_1(h)) return false;
-    group_status(h->group, status);
-    return check_replicas(h, status, &(struct discard_request){0}) == DISCARD_WAITS &&
-           group_lost(h->group)->configuration_index == status->configuration_index;
+    struct group_status status;
+    if (!h->queues || !group_lost(h->group)->total || !topology_level_is_supported(h->broker->params.topology)) return false;
+    group_status(h->group, &status);
+    return check_replicas(h, &status, &(struct discard_request){0}) == DISCARD_WAITS &&
+           group_lost(h->group)->configuration_index == status.configuration_index;
 }
 
-static bool can_wait_in_version_1_0(uint8_t kind)
-{
-    return kind == PENDING_DELAYED ||
-           (pending_kind_has(kind, PENDING_MAY_RETRY) && pending_kind_of(kind)->origin != PENDING_FROM_MQTT);
-}
-
-/* A forwarded message gets a new name when it is set aside. A voter that needs a checkpoint would never learn it, because
- * the damage stops the transfer, and with version 1.0 could then no longer agree to a discard. */
-static bool has_voter_behind_checkpoint(const struct group_status *status)
-{
-    for (uint32_t i = 0; i < status->member_count; i++) {
-        const struct group_member *member = &status->members[i];
-        if (member->role != GROUP_VOTER || status->witness[i] || member->node == status->leader) continue;
-        if (status->match_index[i] < status->snapshot_index) return true;
-    }
-    return false;
-}
-
-bool host_set_aside_forwarded(struct host *h, const struct effect *record, bool is_routed, uint64_t *noted)
+bool host_set_aside_forwarded(struct host *h, const struct effect *record, uint64_t *noted)
 {
     enum { SET_ASIDE_MS = 10 * 60 * 1000 /* Each attempt changes the ID that the operator needs. */ };
-    struct group_status status;
     if (*noted != record->number) group_verify_damage(h->group);
     *noted = record->number;
-    if (!may_set_aside(h, &status)) return false;
-    bool is_old = topology_level(h->broker->params.topology) < LEVEL_OF_VERSION_1_1;
-    if (is_old && (!can_wait_in_version_1_0(record->code) || has_voter_behind_checkpoint(&status))) return false;
+    if (!may_set_aside(h)) return false;
     if (!group_has_lost(h->group, CONTENT_FORWARDED, 0, record->number)) return false;
     struct command_route command = {.topology_index = topology_index(h->broker->params.topology),
                                     .number = record->number,
-                                    .verdict = is_routed || !is_old ? VERDICT_SET_ASIDE : VERDICT_RETRY,
+                                    .verdict = VERDICT_SET_ASIDE,
                                     .value = SET_ASIDE_MS};
     command_route_encode(host_system_writer(h), &command);
     group_verify_damage(h->group);
@@ -210,7 +185,7 @@ bool host_set_aside_forwarded(struct host *h, const struct effect *record, bool 
 void host_set_aside(struct host *h)
 {
     struct group_status status;
-    if (!may_set_aside(h, &status)) return;
+    if (!may_set_aside(h)) return;
     struct group_lost_items lost = group_take_lost(h->group);
     if (!lost.is_new && !h->has_unreadable_deliveries) return;
     for (size_t i = 0; i < lost.count; i++) {

@@ -55,6 +55,6 @@ void host_set_aside(struct host *h);
 /* The leader cannot read a forwarded message. If no replica can, this proposes to try it again much later, so that the
  * messages behind it continue, and returns true. In `noted`, the caller keeps the number of its last such message. */
 struct effect;
-bool host_set_aside_forwarded(struct host *h, const struct effect *record, bool is_routed, uint64_t *noted);
+bool host_set_aside_forwarded(struct host *h, const struct effect *record, uint64_t *noted);
 
 #endif

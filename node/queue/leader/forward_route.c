@@ -192,7 +192,7 @@ void forward_route_turn(struct host *h)
         if (permission == AUTH_NO) discard_will(h, record->number);
         else if (content_reader_get(&r->reader, record, &content))
             is_decided = decide(h, record, content, records->items[records->count - 1].number, &steps);
-        else is_decided = host_set_aside_forwarded(h, record, false, &r->unreadable);
+        else is_decided = host_set_aside_forwarded(h, record, &r->unreadable);
         if (!is_decided) break;
         r->proposed = record->number;
         r->proposed_ms = h->broker->now_ms;

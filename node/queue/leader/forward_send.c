@@ -299,9 +299,7 @@ static void add_message(struct host *h, const struct sending_lane *lane, const s
     forward_message_publish(&message, &publish);
     if (!publish.marks && (lane->target & FORWARD_TO_EXCHANGES)) publish.marks = &message.death.marks;
     if (forward_route_of_lane(h, lane->target, lane->group, details, &route)) publish.flags |= ENQUEUE_WHOLE;
-    if (pending_kind_has(record->code, PENDING_WANTS_REPORT) &&
-        topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1)
-        publish.flags |= ENQUEUE_REPORT_DELIVERY;
+    if (pending_kind_has(record->code, PENDING_WANTS_REPORT)) publish.flags |= ENQUEUE_REPORT_DELIVERY;
     batch->number = record->number;
     unsigned shares = publish_shares(&route, &publish, false, add_share, batch);
     CHECK(shares == 1);
@@ -353,7 +351,7 @@ static void fill_batch(struct host *h, struct sending_lane *lane, struct batch *
         if (!forward_copies_admit(&batch->copies, h, record)) break;
         if (!content_reader_get(&peer->reader, record, &content)) {
             batch->is_unreadable = !batch->number && content_reader_has_failed(&peer->reader, record);
-            if (batch->is_unreadable) host_set_aside_forwarded(h, record, true, &lane->unreadable);
+            if (batch->is_unreadable) host_set_aside_forwarded(h, record, &lane->unreadable);
             break;
         }
         add_message(h, lane, record, details, content, batch);

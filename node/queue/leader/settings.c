@@ -100,9 +100,7 @@ void settings_sync(struct host *h, bool resume)
     CHECK(settings_are_current(h));
     h->sync_wanted = false;
     struct command_sync sync = {topology_index(h->broker->params.topology), resume, .links = true, .repair = true};
-    sync.version_1 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1;
-    sync.version_1_1 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1_1;
-    sync.version_1_2 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1_2;
+    sync.version_1 = sync.version_1_1 = sync.version_1_2 = true; /* Current settings imply a supported feature level. */
     sync.version_1_3 = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1_3;
     command_sync_encode(host_system_writer(h), &sync);
     h->settings_unsent = true;
@@ -119,15 +117,10 @@ static bool may_resume(struct host *h)
 /* The meta group would give these IDs to new queues, perhaps of another vhost, which must not get the old messages. */
 static void release_undeclared_queues(struct host *h)
 {
-    uint64_t cursor = 0, last = topology_last_queue_id(h->broker->params.topology);
-    struct queue_stat stat;
-    bool skips = topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1_2;
     struct topology_command skip = skipped_ids_command(ancestry_id_at(group_ancestry(h->group), UINT64_MAX), h->inherited_queue);
-    if (skips && h->inherited_queue) broker_change(h->broker, &skip, NULL, NULL);
-    while (!skips && queue_machine_next(h->queues, &cursor, &stat))
-        if (stat.id > last && stat.id <= h->inherited_queue) command_delete_encode(host_system_writer(h), stat.id, 0);
+    if (h->inherited_queue) broker_change(h->broker, &skip, NULL, NULL);
     h->inherited_queue = 0;
-    h->settings_unsent = true; /* No declaration may pass the deletions. */
+    h->settings_unsent = true; /* No declaration may pass the skip. */
 }
 
 /* A topology that the meta group confirms is never older than one that any node has used, unless an operator has
@@ -137,7 +130,7 @@ static void rewind_if_meta_group_lost_changes(struct host *h)
     uint64_t index = topology_index(h->broker->params.topology);
     if (index >= h->inherited_index) h->inherited_index = 0;
     if (topology_last_queue_id(h->broker->params.topology) >= h->inherited_queue) h->inherited_queue = 0;
-    if (!h->inherited_index && !h->inherited_queue) return;
+    if ((!h->inherited_index && !h->inherited_queue) || topology_awaits_upgrade(h->broker->params.topology)) return;
     if (!h->inherited_ticket) h->inherited_ticket = broker_topology_ticket(h->broker);
     if (!broker_topology_confirmed(h->broker, h->inherited_ticket)) return;
     release_undeclared_queues(h);

@@ -162,8 +162,8 @@ static void take_request(struct coordinator *c, const struct message *m)
     if (order->request.token && order->request.token != m->token) return;
     if (!order->request.token) {
         order->is_for_standby = is_for_standby;
-        order->skips_lost_groups = reader_left(&r) && reader_u8(&r) && !is_for_standby;
-        order->replaces = reader_left(&r) ? base_id_decode(&r) : (struct base_id){0};
+        order->skips_lost_groups = reader_u8(&r) && !is_for_standby;
+        order->replaces = base_id_decode(&r);
         base_sources_init(&order->sources, c->standby, part_slice(part_rest(m->body, &r)));
         order->until_ms = now_ms + ORDER_TIMEOUT_MS;
     }

@@ -108,8 +108,7 @@ struct kafka_config_row {
 extern const struct kafka_config_row kafka_config_table[]; /* Ends with a zeroed row. */
 
 /* Validates a change, and applies it to the object `config`. */
-enum rule_result kafka_config_change(const struct kafka_session *s, struct kafka_job *job, json_t *config,
-                                     const struct kafka_config_change *change);
+enum rule_result kafka_config_change(struct kafka_job *job, json_t *config, const struct kafka_config_change *change);
 
 /* Refuses values that contradict each other. Call it after the last change. */
 enum rule_result kafka_config_check(struct kafka_job *job, const json_t *config);

@@ -104,12 +104,10 @@ static bool change_cleanup(const json_t *config, int8_t operation, char text[KAF
     return true;
 }
 
-enum rule_result kafka_config_change(const struct kafka_session *s, struct kafka_job *job, json_t *config,
-                                     const struct kafka_config_change *change)
+enum rule_result kafka_config_change(struct kafka_job *job, json_t *config, const struct kafka_config_change *change)
 {
     const struct kafka_config_row *row = kafka_config_table;
     char text[KAFKA_CONFIG_VALUE_SIZE];
-    (void)s;
     while (row->name && !slice_is(change->name, row->name)) row++;
     if (change->operation == DELETE || (!change->value.data && job->request->key == KAFKA_API_ALTER_CONFIGS)) {
         if (row->name) json_object_del(config, row->name); /* MirrorMaker deletes every key that its source knows. */

@@ -154,19 +154,15 @@ static enum rule_result alter_topic(struct kafka_session *s, struct kafka_job *j
     return kafka_job_submit(s, job, kafka_job_next(job, NULL), &plan);
 }
 
-/* The first pass checks the permissions. Only nodes of version 1.0 need the second, which alters one partition at a
- * time. It ends with partition 0, whose copy DescribeConfigs reports. */
+/* Checks the permission for each partition, and then alters them all at once. */
 static enum rule_result alter_partitions(struct kafka_session *s, struct kafka_job *job)
 {
-    if (job->cursor == (job->only_validates ? 1 : 2) * job->partitions) return kafka_job_next(job, NULL);
-    if (job->cursor == job->partitions && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_1)
-        return alter_topic(s, job);
+    if (job->cursor == job->partitions) return job->only_validates ? kafka_job_next(job, NULL) : alter_topic(s, job);
     const struct queue_record *stream = kafka_job_partition(s, job, (job->cursor + 1) % job->partitions);
     if (stream) {
         enum rule_result result =
             access_check(&s->principal, AUTH_CONFIGURE, RESOURCE_QUEUE, stream->name, &job->refusal);
         if (result != RULE_DONE) return result;
-        if (job->cursor >= job->partitions) kafka_job_configure(s, job, stream);
     }
     job->cursor++;
     return RULE_DONE;
@@ -185,7 +181,7 @@ static enum rule_result alter(struct kafka_session *s, struct kafka_job *job)
     if (result != RULE_DONE) return result;
     json_t *config = job->request->key == KAFKA_API_ALTER_CONFIGS ? json_object() : read_config(s, job);
     for (uint32_t i = 0; i < resource->configs.count && result == RULE_DONE; i++)
-        result = kafka_config_change(s, job, config, &resource->configs.items[i]);
+        result = kafka_config_change(job, config, &resource->configs.items[i]);
     if (result == RULE_DONE) result = kafka_config_check(job, config);
     kafka_config_finish(job, config);
     job->partitions = topic.partitions;

@@ -70,14 +70,14 @@ static enum rule_result read_layout(struct kafka_session *s, struct kafka_job *j
     return RULE_DONE;
 }
 
-static enum rule_result read_config(struct kafka_session *s, struct kafka_job *job, const struct kafka_new_topic *topic)
+static enum rule_result read_config(struct kafka_job *job, const struct kafka_new_topic *topic)
 {
     enum rule_result result = RULE_DONE;
     json_t *config = json_object();
     for (uint32_t i = 0; i < topic->configs.count && result == RULE_DONE; i++) {
         struct kafka_config_change change = {.name = topic->configs.items[i].name,
                                              .value = topic->configs.items[i].value};
-        result = kafka_config_change(s, job, config, &change);
+        result = kafka_config_change(job, config, &change);
     }
     if (result == RULE_DONE) result = kafka_config_check(job, config);
     kafka_config_finish(job, config);
@@ -96,7 +96,7 @@ static enum rule_result create_topic(struct kafka_session *s, struct kafka_job *
         enum rule_result result = kafka_job_find_topic(s, job, KAFKA_USE_DESCRIBE, &existing);
         return result == RULE_DONE ? kafka_job_next(job, NULL) : result;
     }
-    if (read_layout(s, job, topic) != RULE_DONE || read_config(s, job, topic) != RULE_DONE) return RULE_REFUSED;
+    if (read_layout(s, job, topic) != RULE_DONE || read_config(job, topic) != RULE_DONE) return RULE_REFUSED;
     return kafka_job_next(job, kafka_build_topic);
 }
 

@@ -89,11 +89,11 @@ apt_install() {
     }
 }
 
-# A node older than 1.0 can neither be a peer of this version nor read its configuration.
+# A node older than 1.2 cannot be a peer of this version.
 refuse_old_node() {
-    case $(installed_version) in 0.*) runs || return 0 ;; *) return 0 ;; esac
-    fail "this server runs warren $(installed_version), but a rolling upgrade needs 1.0 or later. Upgrade to 1.0 first, with the" \
-        "deployment files of 1.0, or stop all nodes and run 'up' to upgrade them together; see docs/operate/upgrade.md"
+    case $(installed_version) in 0.* | 1.[01].*) runs || return 0 ;; *) return 0 ;; esac
+    fail "this server runs warren $(installed_version), but a rolling upgrade needs 1.2 or later. Upgrade to 1.2 first, with the" \
+        "deployment files of 1.2, or stop all nodes and run 'up' to upgrade them together; see docs/operate/upgrade.md"
 }
 
 # The new version has no bridge, and its package would replace the warrenctl that can finish one.
@@ -188,35 +188,10 @@ is_outdated() {
     return 1
 }
 
-# While cluster.allow_degraded is being changed, the other server may have the old value or the new one.
-cannot_be_spared() {
-    count=$(members | wc -w)
-    # A node without a majority names no members either, and its restart may be the repair.
-    case $count in 0) ! warrenctl --quiet check_running >/dev/null 2>&1 && return 0 ;; 1 | 2) return 0 ;; esac
-    [ "$count" = 3 ] && ! is_witness && warrenctl --quiet cluster_status | grep -q ' (witness)$' &&
-        { warrenctl --quiet environment && cat "${membership%/*}"/*.conf; } | grep -Eiq "^\s*cluster\.allow_degraded\s*=\s*['\"]?false"
-}
-
-# The warrenctl of 1.0 and 1.1 has no `rolling`. An upgrade does not come here, because it installs the new one first.
-roll_before_1_2() {
-    if cannot_be_spared; then
-        echo "warning: the cluster cannot spare this node, so this restart interrupts the service"
-    else
-        warrenctl --quiet await_online_quorum_plus_one -t 300 ||
-            fail "cannot restart this node safely: another node is down or still catching up"
-    fi
-    $service restart warren
-    wait_until_ready 300
-}
-
 roll() {
-    if warrenctl help rolling >/dev/null 2>&1; then
-        # shellcheck disable=SC2016 # The command reads the variable itself.
-        XDG_STATE_HOME=$state service=$service warrenctl --quiet rolling --this-node --allow-downtime \
-            --run '$service restart warren' >/dev/null || fail "the node's log is $log"
-    else
-        roll_before_1_2
-    fi
+    # shellcheck disable=SC2016 # The command reads the variable itself.
+    XDG_STATE_HOME=$state service=$service warrenctl --quiet rolling --this-node --allow-downtime \
+        --run '$service restart warren' >/dev/null || fail "the node's log is $log"
 }
 
 # An upgrade must not go on to the next server if the new version does not start on this one.
