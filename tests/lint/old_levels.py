@@ -22,7 +22,8 @@ READERS_OF_STORED_DATA = {
     "node/runtime/recovery/aside_examine.c", "node/runtime/recovery/salvage_commands.c", "node/runtime/recovery/salvage_log.c",
     "node/sites/backup/repair.c",
     # These keep the rules of old data until the level has risen.
-    "node/queue/leader/legacy_lease.c", "node/sites/standby/machine.c", "node/sites/standby/machine_meta.c",
+    "node/cluster/control/roster.c", "node/queue/leader/legacy_lease.c",
+    "node/sites/standby/machine.c", "node/sites/standby/machine_meta.c",
     "node/sites/standby/standby_internal.h",
 }
 COMMENT_OR_STRING = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:\\.|[^"\\\n])*"', re.DOTALL)

@@ -84,7 +84,6 @@ struct auth_seed {
     const char *tags;                     /* with commas between */
     const char *hashing;                  /* of the password */
     const struct auth_defaults *defaults; /* what a vhost begins with; NULL: nothing */
-    bool stores_scram;                    /* The feature level allows SCRAM credentials. */
     uint8_t salt[AUTH_SALT_SIZE];
     uint8_t cluster_id[16];
 };

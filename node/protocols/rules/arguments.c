@@ -154,10 +154,8 @@ static enum rule_result check_size(struct slice arguments, const char *key, int6
                        (long long)most);
 }
 
-enum rule_result arguments_check_exchange_bounds(const struct principal *p, struct slice type, struct slice arguments,
-                                                 struct refusal *refusal)
+enum rule_result arguments_check_exchange_bounds(struct slice type, struct slice arguments, struct refusal *refusal)
 {
-    (void)p;
     if (slice_is(type, "x-delayed-message")) amqp_table_find_string(arguments, "x-delayed-type", &type);
     if (slice_is(type, "x-message-deduplication")) return check_size(arguments, "x-cache-size", EXCHANGE_WINDOW_MAX, refusal);
     if (slice_is(type, "x-recent-history"))

@@ -12,8 +12,7 @@ enum rule_result arguments_check_queue(struct principal *p, struct slice queue, 
 
 /* Refuses the arguments of a new exchange that exceed a bound of Warren. The topology reduces or ignores such values,
  * because older versions have stored them. Never waits. */
-enum rule_result arguments_check_exchange_bounds(const struct principal *p, struct slice type, struct slice arguments,
-                                                 struct refusal *refusal);
+enum rule_result arguments_check_exchange_bounds(struct slice type, struct slice arguments, struct refusal *refusal);
 
 /* Checks the segment size and filter size of a new stream, after arguments_check_queue(). Never waits. */
 enum rule_result arguments_check_stream_sizes(struct slice arguments, struct refusal *refusal);

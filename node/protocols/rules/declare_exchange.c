@@ -60,7 +60,7 @@ enum rule_result declare_exchange(struct principal *p, const struct exchange *re
     if (result == RULE_DONE && !exists(p, c->name)) {
         result = check_new(p, c->name, request->arguments, refusal);
         if (result == RULE_DONE)
-            result = arguments_check_exchange_bounds(p, request->type, request->arguments, refusal);
+            result = arguments_check_exchange_bounds(request->type, request->arguments, refusal);
     }
     if (result != RULE_DONE) return result;
     c->kind = request->type;

@@ -1,6 +1,5 @@
 #include "node/queue/port/key_order.h"
 
-#include "router/members.h"
 
 struct key_wait {
     struct list own_link;   /* port.key_waits of `port`, by rising `publish` */
@@ -41,11 +40,6 @@ void key_order_before_publish(struct port *p)
         struct port *other = channel_port_or_null(LIST_ITEM(link, struct backend_channel, link), p->group);
         if (other && other != p) key_order_follow(p, other);
     }
-}
-
-bool key_order_applies(const struct broker_connection *c)
-{
-    return c->may_free_keys && topology_level(c->broker->params.topology) < LEVEL_OF_VERSION_1_2;
 }
 
 bool key_order_holds(const struct port *p, uint64_t last)

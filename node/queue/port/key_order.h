@@ -14,9 +14,6 @@
 void key_order_follow(struct port *p, struct port *other);
 /* Does that for all other channels of the connection. Call it before a publish with a key is written. */
 void key_order_before_publish(struct port *p);
-/* Returns whether the connection has received a message whose automatic acknowledgement may free a key. From feature
- * level 15 on, the delivery itself frees it. */
-bool key_order_applies(const struct broker_connection *c);
 /* Returns whether the chunk that ends with the command `last` must not be sent yet. */
 bool key_order_holds(const struct port *p, uint64_t last);
 /* Releases the commands that have waited for `p`. Call it when `p->applied` has risen. */

@@ -11,7 +11,6 @@
 #include "node/protocols/amqp/session/session.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/queue/port/events.h"
-#include "node/queue/port/key_order.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/runtime/shard/client_memory.h"
@@ -521,7 +520,6 @@ void connections_turn(struct shard *s)
         struct connection *c = LIST_ITEM(link, struct connection, dirty_link);
         if (!c->session || c->closing) continue;
         session_turn_end(c->session, shard_now_ms(s));
-        if (conn_of(c->session)->auto_ack_count && key_order_applies(c->broker)) conn_acknowledge_early(conn_of(c->session));
     }
 }
 

@@ -3,10 +3,7 @@
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/common/deliveries.h"
 
-enum {
-    FLUSHED_TOGETHER_MAX = 16,   /* channels whose acknowledgements are collected side by side */
-    EARLY_BYTES_MAX = 128 << 10, /* of the output; see conn_acknowledge_early() */
-};
+enum { FLUSHED_TOGETHER_MAX = 16 /* channels whose acknowledgements are collected side by side */ };
 
 struct auto_ack {
     uint64_t end; /* the position in the output that follows the message */
@@ -77,11 +74,6 @@ static void acknowledge_up_to(struct conn *c, uint64_t position)
 void conn_acknowledge_sent(struct conn *c)
 {
     if (c->auto_ack_count) acknowledge_up_to(c, sent_position(c));
-}
-
-void conn_acknowledge_early(struct conn *c)
-{
-    if (c->auto_ack_count && !c->front.size && !c->socket_bytes) acknowledge_up_to(c, c->front_end + EARLY_BYTES_MAX);
 }
 
 /* Empties the connection's list, because the backend may use it during a settlement. The caller closes the result. */

@@ -287,9 +287,6 @@ void conn_output_cut(struct conn *c, uint64_t position);
 void conn_auto_ack(struct conn *c, struct deliveries *deliveries, uint32_t group, uint64_t dseq, uint64_t start);
 /* Sends the acknowledgements that are due. session_written() calls it, and so must whoever writes without that. */
 void conn_acknowledge_sent(struct conn *c);
-/* Acknowledges the first messages before they are written, unless the socket is behind. This is for messages whose
- * deduplication keys another connection may use as soon as they have arrived. */
-void conn_acknowledge_early(struct conn *c);
 /* Ends the waiting for a channel that closes while the client goes on reading. Call it before the channel's last
  * deliveries_flush(). */
 void conn_finish_auto_acks(struct conn *c, const struct deliveries *deliveries);

@@ -152,20 +152,6 @@ static void a_closing_channel_acknowledges_up_to_the_high_water_mark(void **stat
     fixture_close(&f);
 }
 
-static void early_acknowledgements_need_a_socket_that_keeps_up(void **state)
-{
-    (void)state;
-    struct fixture f;
-    fixture_open(&f);
-    for (unsigned i = 0; i < 4; i++) deliver(&f, 60000);
-    conn_acknowledge_early(conn_of(f.h.session));
-    assert_int_equal(count_outcomes(&f, SETTLE_ACK), 2);
-    write_some(&f, 100000);
-    conn_acknowledge_early(conn_of(f.h.session));
-    assert_int_equal(count_outcomes(&f, SETTLE_ACK), 2);
-    fixture_close(&f);
-}
-
 static void an_orderly_close_keeps_the_replies(void **state)
 {
     (void)state;
@@ -222,7 +208,6 @@ int main(void)
         cmocka_unit_test(a_message_is_acknowledged_with_its_last_byte),
         cmocka_unit_test(many_waiting_acknowledgements_pause_the_deliveries),
         cmocka_unit_test(a_closing_channel_acknowledges_up_to_the_high_water_mark),
-        cmocka_unit_test(early_acknowledgements_need_a_socket_that_keeps_up),
         cmocka_unit_test(an_orderly_close_keeps_the_replies),
         cmocka_unit_test(an_ending_connection_loses_nothing_and_repeats_little),
     };
