@@ -90,6 +90,16 @@ def labels_may_change(step, rabbit, warren):
                 warren[stream] = said
 
 
+@rule
+def conditions_protect_more(step, rabbit, warren):
+    """RabbitMQ's if-empty overlooks unacknowledged messages, and its if-unused the readers of a stream."""
+    ending = "not empty" if " if-empty" in step else "in use" if any(f'queue="{name}" if-unused' in step for name in STREAMS) else None
+    texts = [fields.get("reply_text", "") for stream, heard in warren.items() if stream.endswith(" replies") for _, fields in heard]
+    if " queue.delete " in step and ending and any(text.endswith(ending) for text in texts) and "channel.close" not in str(rabbit):
+        warren.clear()
+        warren.update(rabbit)
+
+
 @rule_for_3_10
 def copies_to_topics(step, rabbit, warren):
     """Since 4.0.3 RabbitMQ asks for topic rights of CC's and BCC's keys as well; the one here is older."""
@@ -210,5 +220,5 @@ def equalised(step, rabbit, warren, is_older):
 
 
 # After these the two brokers hold different things: the rest of such a conversation is not compared.
-ENDING = {"copies_to_topics", "labels_may_change", "a_crash_of_rabbitmq", "content_that_a_client_cannot_send",
+ENDING = {"conditions_protect_more", "copies_to_topics", "labels_may_change", "a_crash_of_rabbitmq", "content_that_a_client_cannot_send",
           "rejected_messages_of_streams", "refusals_of_3_10"}
