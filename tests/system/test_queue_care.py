@@ -93,11 +93,11 @@ def test_a_conditional_delete_over_http_is_not_ignored():
 
 
 def test_if_empty_and_unacknowledged_messages() -> None:
-    """if-empty keeps a quorum queue with an unacknowledged message; a classic queue is deleted, as in RabbitMQ"""
+    """if-empty keeps a queue of either type with an unacknowledged message"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
-        for kind, status in (("classic", 204), ("quorum", 400)):
+        for kind in "classic", "quorum":
             fill(connection, kind, [b"held"], arguments={"x-queue-type": kind})
             held = kit.get(connection, kind, no_ack=False)
-            Api(cluster.nodes[0]).delete(f"/queues/%2F/{kind}?if-empty=true", status)
+            Api(cluster.nodes[0]).delete(f"/queues/%2F/{kind}?if-empty=true", 400)
         connection.ack(1, held.fields["delivery_tag"])
         connection.call(1, "queue.delete", queue="quorum", if_empty=True)

@@ -295,8 +295,7 @@ enum rule_result declare_delete_queue(struct principal *p, struct slice name, ui
     }
     if (is_locked(p, plan->queue)) return refuse_locked(p, c->name, refusal);
     c->queue_id = plan->queue->id;
-    /* RabbitMQ counts only the ready messages of a classic queue, and has no if-empty for quorum queues. */
-    if ((flags & DELETE_IF_EMPTY) && is_quorum(plan->queue->arguments)) flags |= DELETE_COUNTS_UNACKED;
+    if (flags & DELETE_IF_EMPTY) flags |= DELETE_COUNTS_UNACKED;
     plan->delete_flags = flags;
     return declare_examine(p, c, &examined, refusal);
 }

@@ -356,6 +356,8 @@ def case_jms_destinations(c, m):
     assert "SHARED-SUBS" in c.conn.remote_offered_capabilities
     c.create_sender("jms-queue", options=capabilities("queue")).send(Message(body=1, durable=True))
     equal(m.call("GET", "/queues/jms-queue")["durable"], True)
+    c.create_sender("plain-queue")     # Without the capability, a restart must not delete its messages either.
+    equal(m.call("GET", "/queues/plain-queue")["durable"], True)
     message = Message(body=1, address="jms-anonymous", annotations={symbol("x-opt-jms-dest"): byte(0)})
     refusal = connect("subscriber").create_sender(None).send(message, error_states=[]).remote.condition
     equal(refusal.name, "amqp:unauthorized-access")
