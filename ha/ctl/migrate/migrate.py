@@ -8,7 +8,8 @@ import urllib.parse
 from ..cli.call import Call
 from ..cli.formatters import Report
 from ..cli.outcome import DATA, BadUsage, Failure
-from ..client.api import login_of, without_password
+from ..cli.redact import without_password
+from ..client.api import login_of
 from ..commands import OWN, command
 from ..cutover import command as cutover_command
 from ..cutover.journal import Journal
