@@ -274,7 +274,7 @@ struct config {
     bool expects_peers; /* cluster.listen or peer discovery says that other nodes may connect. */
     char other_pods[CONFIG_OTHER_PODS_MAX][CONFIG_TEXT_MAX]; /* where k8s discovery looks for a cluster; may be empty */
     char node_zone[CONFIG_TEXT_MAX];
-    bool node_witness, cluster_allow_degraded;
+    bool node_witness, cluster_allow_degraded, cluster_encryption;
     char cluster_secret_file[CONFIG_TEXT_MAX];
     char cluster_secret[CONFIG_TEXT_MAX]; /* the secret itself, from the environment; the file counts more */
     char cluster_old_secret_file[CONFIG_TEXT_MAX], cluster_old_secret[CONFIG_TEXT_MAX];

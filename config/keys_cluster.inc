@@ -52,6 +52,9 @@
  "A file with the previous secret, which the node also accepts during a rotation."},
 {"cluster.old_secret", KEY_TEXT, AT(cluster_old_secret), "", 0, 0,
  "The previous secret itself, unless cluster.old_secret_file is set."},
+{"cluster.encryption", KEY_BOOLEAN, AT(cluster_encryption), "true", 0, 0,
+ "Encrypt the traffic between nodes with keys from the secret, unless they have certificates. A connection is "
+ "unencrypted only if both of its nodes have `false`."},
 TLS_FILES("cluster.ssl.", cluster_ssl, "peer connections between nodes. Enable TLS on all nodes or on none"),
 {"cluster.groups", KEY_INTEGER, AT(cluster_groups), "16", 1, 1023,
  "The number of Raft groups for queues in a new cluster."},

@@ -171,6 +171,10 @@ void link_conn_tick(struct link_conn *c)
         link_conn_cut(c, "timed out: the peer sent no data");
         return;
     }
+    if (!c->tls && link_handshake_is_too_old(c)) {
+        link_conn_cut(c, "the peer runs an older release than the cluster's feature level allows");
+        return;
+    }
     bool written = c->written;
     c->written = false;
     if (written || link_lanes_bytes(c)) return;
@@ -336,7 +340,7 @@ static size_t take_frames(struct link_conn *c, const uint8_t *data, size_t size)
     struct link_frame f;
     size_t whole = whole_frames(slice_of(data, size)), at = 0, from = 0, to = 0; /* the blob has from .. to */
     struct blob *blob = NULL;
-    bool alive = true;
+    bool alive = true, was_plain = !c->tls;
     while (at < whole && alive) {
         link_frame_peek(slice_of(data + at, whole - at), LINK_FRAME_MAX, &f);
         size_t frame_size = LINK_FRAME_HEAD + f.size;
@@ -350,6 +354,10 @@ static size_t take_frames(struct link_conn *c, const uint8_t *data, size_t size)
         const uint8_t *frame = in_blob ? blob->data + (at - from) : data + at;
         alive = give(c, in_blob ? blob : NULL, in_blob ? at - from : 0, slice_of(frame, frame_size));
         at += frame_size;
+        if (alive && was_plain && c->tls && at < size) { /* These bytes would pass for encrypted ones. */
+            link_conn_cut(c, NULL);
+            alive = false;
+        }
     }
     blob_unref(blob);
     return whole;

@@ -9,7 +9,8 @@ void link_conn_secure(struct link_conn *c)
 {
     const struct link_params *params = &c->links->params;
     CHECK(!c->tls && !link_lanes_bytes(c));
-    c->tls = c->dialled ? tls_connect(params->tls_dialler, NULL) : tls_accept(params->tls_listener);
+    if (params->encryption) c->tls = link_encryption_start(params->encryption, c->dialled);
+    else c->tls = c->dialled ? tls_connect(params->tls_dialler, NULL) : tls_accept(params->tls_listener);
 }
 
 /* False: the kernel is full, or the connection is gone. */
@@ -65,6 +66,10 @@ static void fail(struct link_conn *c, int code, const struct err *err)
     write_ciphertext(c); /* the alert */
     if (c->state == LINK_GONE) return;
     bool peer_left = code == ERR_CLOSED;
+    if (c->state == LINK_HELLO_SENT && !peer_left && c->links->params.encryption) {
+        link_handshake_lacks_key(c);
+        return;
+    }
     if (c->state != LINK_UP && !peer_left)
         link_peer_note(c->peer, LINK_WARN, "link refused node=%u why=\"%s\"", c->peer->node, err->text);
     link_conn_cut(c, peer_left ? "closed by the peer" : err->text);

@@ -28,6 +28,7 @@ enum link_own_type {
     LINK_NEXT = 0xf6,
     LINK_INQUIRY = 0xf7, /* never on a peer connection: inquiry.h */
     LINK_OFFER = 0xf8,   /* in the handshake: tokens.h */
+    LINK_ENCRYPT = 0xf9, /* the listener's reply to a hello, after which TLS begins: encryption.h */
 };
 
 enum link_frame_state {

@@ -19,6 +19,7 @@ static void make_hello(struct links *l, struct buf *out)
         .group_count = l->params.group_count,
         .level = l->params.level,
         .tls = l->params.tls_dialler != NULL,
+        .wants_encryption = link_encryption_is_wanted(l->params.encryption),
         .joins = l->params.joins,
         .witness = l->params.witness,
         .name = slice_str(l->node_name),
@@ -118,10 +119,10 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
                  "node %u runs an older release (feature level %u) that cannot work with node %u (level %u); upgrade "
                  "all nodes to version 1.2.0 first, or upgrade with all nodes stopped; see docs/operate/upgrade.md",
                  h->node, h->level, l->params.node, l->params.level);
-    else if (h->level < l->level)
+    else if (h->level < l->level || link_encryption_choose(l->params.encryption, h) == LINK_PEER_TOO_OLD)
         snprintf(words, ERR_TEXT_SIZE,
-                 "the cluster is at feature level %u, but node %u supports only level %u; upgrade that node", l->level,
-                 h->node, h->level);
+                 "the cluster is at feature level %u, but node %u supports only level %u; upgrade that node",
+                 h->level < l->level ? l->level : (unsigned)LINK_LEVEL_OF_ENCRYPTION, h->node, h->level);
     else if (h->tls != (l->params.tls_dialler != NULL))
         snprintf(words, ERR_TEXT_SIZE, "cluster.ssl differs: TLS is enabled on node %u but not on node %u",
                  h->tls ? h->node : l->params.node, h->tls ? l->params.node : h->node);
@@ -165,6 +166,17 @@ static void refuse_fd(int fd, uint8_t kind, const char *words)
     close(fd);
 }
 
+/* Sends what is queued in plain text, and begins TLS. Returns false if the connection is gone. */
+static bool begin_tls(struct link_conn *c)
+{
+    link_conn_flush(c);
+    if (c->blocked) link_conn_cut(c, NULL); /* some hundred bytes did not fit: nothing to build on */
+    if (c->state == LINK_GONE) return false;
+    link_conn_secure(c);
+    link_conn_flush(c);
+    return c->state != LINK_GONE;
+}
+
 void link_accept(struct links *l, int fd, struct slice hello)
 {
     struct link_hello h;
@@ -192,7 +204,9 @@ void link_accept(struct links *l, int fd, struct slice hello)
         refuse(c, LINK_REFUSED_CROSSING, "another connection is being established");
         return;
     }
-    if (l->params.tls_listener) link_conn_secure(c);
+    bool encrypts = link_encryption_choose(l->params.encryption, &h) == LINK_ENCRYPTED;
+    if (encrypts) link_conn_put(c, 0, LINK_ENCRYPT, (struct slice){0}, NULL, 0);
+    if ((encrypts || l->params.tls_listener) && !begin_tls(c)) return;
     if (l->params.tokens) put_offer(c);
     send_hello(c);
 }
@@ -202,13 +216,25 @@ void link_handshake_start(struct link_conn *c)
     link_conn_move(c, LINK_HELLO_SENT);
     c->ticks = 0;
     send_hello(c);
-    if (c->state == LINK_GONE || !c->links->params.tls_dialler) return;
-    if (c->blocked) { /* some hundred bytes did not fit: nothing to build on */
-        link_conn_cut(c, NULL);
-        return;
+    if (c->state != LINK_GONE && c->links->params.tls_dialler) begin_tls(c);
+}
+
+void link_handshake_lacks_key(struct link_conn *c)
+{
+    link_peer_note(c->peer, LINK_WARN, "link %s node=%u why=\"%s\"", c->dialled ? "refused_by" : "refused",
+                   c->peer->node, LINK_SECRET_DIFFERS);
+    if (c->dialled) {
+        mem_free(c->peer->refusal);
+        c->peer->refusal = mem_strdup(LINK_SECRET_DIFFERS);
     }
-    link_conn_secure(c);
-    link_conn_flush(c);
+    link_conn_cut(c, NULL);
+}
+
+bool link_handshake_is_too_old(const struct link_conn *c)
+{
+    struct link_hello h;
+    CHECK(link_hello_decode(buf_slice(&c->peer_hello), &h) == 0);
+    return link_encryption_choose(c->links->params.encryption, &h) == LINK_PEER_TOO_OLD;
 }
 
 /* An address of link_join() turned out to be this node's. */
@@ -255,6 +281,8 @@ static void take_hello(struct link_conn *c, struct slice payload)
         refuse(c, LINK_REFUSED_WRONG, words);
     } else if (code) {
         link_conn_cut(c, NULL);
+    } else if (!c->tls && link_encryption_choose(c->links->params.encryption, &h) == LINK_ENCRYPTED) {
+        refuse(c, LINK_REFUSED_WRONG, LINK_ENCRYPTION_MISSING);
     } else if (!h.node) {
         greet_empty_node(c, payload);
     } else if (find_fault(c->links, c->peer, &h, words)) {
@@ -322,7 +350,7 @@ static void take_proof(struct link_conn *c, struct slice payload)
     struct link_handshake h = handshake_of(c);
     c->secret = link_secrets_check(&h, payload);
     if (c->secret == LINK_SECRET_NONE) {
-        refuse(c, LINK_REFUSED_WRONG, "cluster.secret_file differs: the peer does not know this node's secret");
+        refuse(c, LINK_REFUSED_WRONG, LINK_SECRET_DIFFERS);
     } else if (!check_tokens(c)) {
         return;
     } else if (!link_peer_wants(c->peer, c)) {
@@ -352,10 +380,17 @@ static void take_offer(struct link_conn *c, struct slice payload)
     buf_put_slice(&c->peer_offer, payload);
 }
 
+/* Only the listener's first frame may begin TLS, so that nothing that it has sent in plain text counts. */
+static bool may_begin_tls(const struct link_conn *c)
+{
+    return c->dialled && c->state == LINK_HELLO_SENT && !c->tls && !c->peer_offer.size && c->links->params.encryption;
+}
+
 void link_handshake_frame(struct link_conn *c, uint8_t type, struct slice payload)
 {
     if (payload.size > LINK_HANDSHAKE_MAX) link_conn_cut(c, NULL);
     else if (type == LINK_REFUSE) take_refusal(c, payload);
+    else if (type == LINK_ENCRYPT && may_begin_tls(c)) begin_tls(c);
     else if (type == LINK_OFFER && c->links->params.tokens) take_offer(c, payload);
     else if (type == LINK_HELLO && c->dialled && c->state == LINK_HELLO_SENT) take_hello(c, payload);
     else if (type == LINK_PROOF && c->state == (c->dialled ? LINK_PROOF_SENT : LINK_HELLO_SENT)) take_proof(c, payload);

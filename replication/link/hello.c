@@ -11,6 +11,9 @@ static const uint8_t magic[4] = {'W', 'R', 'N', 'L'};
 
 enum { FLAG_TLS = 1, FLAG_JOINS = 2, FLAG_CLUSTER = 4, FLAG_WITNESS = 8 };
 
+/* Older versions refuse an unknown flag or field, so this one takes a bit of the nonce's last byte. */
+enum { NONCE_WANTS_ENCRYPTION = 1 };
+
 void link_hello_encode(struct buf *out, const struct link_hello *h)
 {
     CHECK(h->name.size <= LINK_NAME_MAX);
@@ -26,7 +29,11 @@ void link_hello_encode(struct buf *out, const struct link_hello *h)
     buf_put_le32(out, h->epoch);
     buf_put_le32(out, h->group_count);
     buf_put_le16(out, h->level);
-    buf_put(out, h->nonce, sizeof h->nonce);
+    uint8_t last = h->nonce[LINK_NONCE_SIZE - 1];
+    if (h->level >= LINK_LEVEL_OF_ENCRYPTION)
+        last = (uint8_t)((last & ~NONCE_WANTS_ENCRYPTION) | (h->wants_encryption ? NONCE_WANTS_ENCRYPTION : 0));
+    buf_put(out, h->nonce, LINK_NONCE_SIZE - 1);
+    buf_put_u8(out, last);
     buf_put(out, h->data_id, sizeof h->data_id);
     buf_put_counted(out, h->name);
     buf_put_counted(out, h->address);
@@ -66,6 +73,7 @@ int link_hello_decode(struct slice payload, struct link_hello *h)
     h->joins = flags & FLAG_JOINS;
     h->witness = flags & FLAG_WITNESS;
     memcpy(h->nonce, nonce.data, LINK_NONCE_SIZE);
+    h->wants_encryption = h->level >= LINK_LEVEL_OF_ENCRYPTION && (h->nonce[LINK_NONCE_SIZE - 1] & NONCE_WANTS_ENCRYPTION);
     memcpy(h->data_id, data_id.data, LINK_DATA_ID_SIZE);
     return 0;
 }

@@ -7,7 +7,8 @@
  *        | <------------------ PROOF  |   so do I; the link is up
  *
  * Where links are TLS, the dialler's HELLO is plain, so that the listener learns which shard is wanted; everything
- * behind it is TLS, with certificates on both sides. The proofs cover that HELLO, too.
+ * behind it is TLS, with certificates on both sides. The proofs cover that HELLO, too. Without certificates, the
+ * listener begins TLS by replying ENCRYPT (encryption.h).
  *
  * The dialler proves first, so that whoever knocks at a listener learns nothing to try passwords on. Instead of any
  * answer stands REFUSE with words. Pure. Thread: any. */
@@ -19,6 +20,7 @@
 
 enum {
     LINK_VERSION = 1,
+    LINK_LEVEL_OF_ENCRYPTION = 16, /* the first feature level that knows encryption.h */
     LINK_NONCE_SIZE = 16,
     LINK_DATA_ID_SIZE = 16,
     LINK_PROOF_SIZE = 32,      /* SHA-256 */
@@ -37,6 +39,7 @@ struct link_hello {
     bool joins;                         /* the sender has no cluster yet and asks to become a member */
     uint8_t data_id[LINK_DATA_ID_SIZE]; /* of its disk */
     bool tls; /* the sender's links are TLS: its bytes behind this hello are, and so must the answer be */
+    bool wants_encryption; /* from LINK_LEVEL_OF_ENCRYPTION on */
     /* 0 if the sender has none. */
     uint32_t generation; /* of its node ID */
     uint64_t cluster;

@@ -8,6 +8,9 @@
 
 enum step { AWAIT_HELLO, AWAIT_PROOF, AWAIT_PAYLOAD, FINISHED };
 
+static const char older_release[] = "it runs an older release; upgrade it first";
+static const char not_a_handshake[] = "the reply is not a Warren peer handshake";
+
 struct inquiries {
     struct inquiries_params params;
     struct list all;
@@ -19,6 +22,7 @@ struct inquiry {
     struct list link;
     struct short_conn *conn;
     enum step step;
+    bool is_encrypted; /* with a key from the secret */
     struct buf hello, peer_hello;
     struct buf payload; /* of a dialler: the request, and later the reply */
     struct err failure;
@@ -38,8 +42,10 @@ static void send_frame(struct inquiry *q, uint8_t type, struct slice payload)
 static void send_hello(struct inquiry *q)
 {
     const struct inquiries_params *p = &q->set->params;
-    struct link_hello hello = {.tls = p->tls_dialler != NULL, .address = slice_str(p->address)};
-    if (!q->done) hello.level = LINK_LEVEL_OF_TWO_PROOFS;
+    struct link_hello hello = {.tls = p->tls_dialler != NULL,
+                               .level = LINK_LEVEL_OF_ENCRYPTION,
+                               .wants_encryption = link_encryption_is_wanted(p->encryption),
+                               .address = slice_str(p->address)};
     CHECK(getrandom(hello.nonce, sizeof hello.nonce, 0) == sizeof hello.nonce);
     link_hello_encode(&q->hello, &hello);
     send_frame(q, LINK_HELLO, buf_slice(&q->hello));
@@ -97,7 +103,7 @@ static void take_proof(struct inquiry *q, struct slice proof)
     enum link_secret accepted = link_secrets_check(&h, proof);
     q->step = AWAIT_PAYLOAD;
     if (accepted == LINK_SECRET_NONE) {
-        refuse(q, "cluster.secret_file differs: the peer does not know this node's secret");
+        refuse(q, LINK_SECRET_DIFFERS);
     } else if (q->done) {
         send_frame(q, LINK_INQUIRY, buf_slice(&q->payload));
     } else if (!read_peer(q, address)) {
@@ -128,23 +134,50 @@ static void take_refusal(struct inquiry *q, struct slice payload)
     uint8_t kind = 0;
     char why[LINK_REFUSAL_MAX + 1] = "";
     if (link_refusal_decode(payload, &kind, why) && kind == LINK_REFUSED_WRONG)
-        err_set(&q->failure, ERR_VERSION, "it runs an older release; upgrade it first");
+        err_set(&q->failure, ERR_VERSION, "%s", older_release);
     else err_set(&q->failure, ERR_REFUSED, "%s", why);
 }
 
-static void take_frame(struct inquiry *q, uint8_t type, struct slice payload)
+static void begin_encryption(struct inquiry *q)
 {
-    if (q->step == AWAIT_HELLO && type == LINK_HELLO) {
+    q->is_encrypted = true;
+    short_conn_secure(q->conn, link_encryption_start(q->set->params.encryption, q->done != NULL));
+}
+
+static void take_hello(struct inquiry *q, struct slice payload)
+{
+    struct link_hello hello;
+    bool is_hello = !link_hello_decode(payload, &hello);
+    enum link_protection needed = link_encryption_choose(q->set->params.encryption, &hello);
+    if (!is_hello) {
+        err_set(&q->failure, ERR_NOT_FOUND, "%s", not_a_handshake);
+        finish(q);
+    } else if (needed == LINK_PEER_TOO_OLD) {
+        err_set(&q->failure, ERR_VERSION, "%s", older_release);
+        finish(q);
+    } else if (needed == LINK_ENCRYPTED && !q->is_encrypted) {
+        refuse(q, LINK_ENCRYPTION_MISSING);
+    } else {
         buf_put_slice(&q->peer_hello, payload);
         send_proof(q, LINK_SECRET_NONE);
         q->step = AWAIT_PROOF;
+    }
+}
+
+/* Bytes that follow ENCRYPT in plain text would pass for encrypted ones, so that frame must be the last. */
+static void take_frame(struct inquiry *q, uint8_t type, struct slice payload, bool is_last)
+{
+    if (q->step == AWAIT_HELLO && type == LINK_ENCRYPT && is_last && !q->is_encrypted && q->set->params.encryption) {
+        begin_encryption(q);
+    } else if (q->step == AWAIT_HELLO && type == LINK_HELLO) {
+        take_hello(q, payload);
     } else if (q->step == AWAIT_PROOF && type == LINK_PROOF) {
         take_proof(q, payload);
     } else if (q->step == AWAIT_PAYLOAD && type == LINK_INQUIRY) {
         take_payload(q, payload);
     } else {
         if (type == LINK_REFUSE) take_refusal(q, payload);
-        else err_set(&q->failure, ERR_NOT_FOUND, "the reply is not a Warren peer handshake");
+        else err_set(&q->failure, ERR_NOT_FOUND, "%s", not_a_handshake);
         finish(q);
     }
 }
@@ -171,7 +204,7 @@ static void on_received(void *self, struct buf *input)
     while (q->step != FINISHED) {
         size_t size = peek_frame(buf_slice(input), &type, &payload);
         if (!size) return;
-        take_frame(q, type, payload);
+        take_frame(q, type, payload, size == input->size);
         buf_consume(input, size);
     }
 }
@@ -182,6 +215,7 @@ static void on_ended(void *self, const char *why, struct slice raw)
     uint8_t type = 0;
     struct slice payload;
     if (q->step != FINISHED) {
+        if (q->is_encrypted && raw.size && q->step != AWAIT_PAYLOAD) why = LINK_SECRET_DIFFERS;
         /* A listener refuses before TLS begins. */
         if (peek_frame(raw, &type, &payload) && type == LINK_REFUSE) take_refusal(q, payload);
         else err_set(&q->failure, raw.size ? ERR_REFUSED : ERR_NOT_FOUND, "%s", why);
@@ -226,6 +260,15 @@ void inquiry_accept(struct inquiries *set, int fd, struct slice hello)
     if (h.tls != (set->params.tls_listener != NULL)) {
         refuse(q, "cluster.ssl differs: TLS is enabled on only one of the two nodes");
         return;
+    }
+    enum link_protection needed = link_encryption_choose(set->params.encryption, &h);
+    if (needed == LINK_PEER_TOO_OLD) {
+        refuse(q, "the cluster is at a feature level that the joining node does not support; upgrade that node");
+        return;
+    }
+    if (needed == LINK_ENCRYPTED) {
+        send_frame(q, LINK_ENCRYPT, (struct slice){0});
+        begin_encryption(q);
     }
     if (h.tls) short_conn_secure(q->conn, tls_accept(set->params.tls_listener));
     send_hello(q);

@@ -9,6 +9,7 @@
 #include "replication/link/hello.h"
 
 struct inquiries;
+struct link_encryption;
 struct tls_context;
 struct uv_loop_s;
 
@@ -22,6 +23,7 @@ struct inquiries_params {
     struct uv_loop_s *loop;
     struct slice secret, old_secret;                /* borrowed, as are the contexts */
     struct tls_context *tls_listener, *tls_dialler; /* both or none */
+    struct link_encryption *encryption;             /* NULL with certificates */
     const char *address;                            /* at which this node can be reached; its host may be a wildcard */
     void *self;
     /* Appends the reply to a request. `address` is that of the asking node, with a wildcard resolved. */

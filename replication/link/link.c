@@ -17,6 +17,7 @@ static void tick_later(struct links *l)
 int link_open(struct links **out, const struct link_params *params, struct err *err)
 {
     CHECK(!params->tls_listener == !params->tls_dialler);
+    CHECK(!params->tls_listener || !params->encryption);
     CHECK(params->loop && params->up && params->down && params->frame && params->address && params->note);
     if (params->node == 0 || params->node >= LINK_NODES_MAX)
         return (int)err_set(err, ERR_INVALID, "node ID %u is not in the range 1 to %u", params->node,
@@ -140,6 +141,11 @@ bool link_up(const struct links *l, uint8_t node)
 {
     const struct link_peer *p = node < LINK_NODES_MAX ? l->peers[node] : NULL;
     return p && p->up && !p->up->overrun;
+}
+
+bool link_is_encrypted(const struct links *l, uint8_t node)
+{
+    return link_up(l, node) && l->peers[node]->up->tls;
 }
 
 bool link_shares_secret(const struct links *l, uint8_t node)

@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "replication/link/hello.h"
 
+struct link_encryption;
 struct links;
 struct tls_context;
 struct tokens;
@@ -55,6 +56,7 @@ struct link_params {
     struct slice old_secret; /* also accepted, during a rotation; may be empty */
     /* Both or none. They must verify peers. On all nodes or none. */
     struct tls_context *tls_listener, *tls_dialler;
+    struct link_encryption *encryption;  /* of the node, borrowed; NULL with certificates */
     const struct foreground *foreground; /* frames of many megabytes make way for its messages; may be NULL */
     struct bulk_memory *bulk_memory;     /* in which they are joined; may be NULL */
 
@@ -127,6 +129,8 @@ void link_listener_on_note(struct link_listener *l, void (*note)(void *self, int
 const char *link_listener_address(const struct link_listener *l); /* as bound */
 
 bool link_up(const struct links *links, uint8_t node);
+/* Returns whether the link is up, and uses TLS of either kind. */
+bool link_is_encrypted(const struct links *links, uint8_t node);
 /* Returns whether the link is up, and the peer has proven this node's current secret first. If both ends of a link say
  * so, they have the same current secret. */
 bool link_shares_secret(const struct links *links, uint8_t node);

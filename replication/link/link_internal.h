@@ -14,6 +14,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "replication/link/encryption.h"
 #include "replication/link/frame.h"
 #include "replication/link/hello.h"
 #include "replication/link/link.h"
@@ -249,6 +250,8 @@ void link_lanes_close(struct link_conn *c);
 /* handshake.c */
 void link_handshake_start(struct link_conn *c);                                     /* we dialled and are connected */
 void link_handshake_frame(struct link_conn *c, uint8_t type, struct slice payload); /* may cut */
+void link_handshake_lacks_key(struct link_conn *c); /* TLS has found no common secret; cuts */
+bool link_handshake_is_too_old(const struct link_conn *c); /* for a connection that is up */
 
 /* peer.c: which connection is the link; dialling */
 struct link_peer *link_peer_get(struct links *l, uint8_t node); /* NULL: not a member */

@@ -8,6 +8,8 @@
 
 #include "replication/sys/tls.h"
 
+enum { TLS_PSK_SIZE = 32, TLS_PSK_SECRETS_MAX = 2 };
+
 struct tls_loaded {
     SSL_CTX *main;
     SSL_CTX *names[TLS_SERVER_NAMES_MAX]; /* in the order of the settings' names */
@@ -17,7 +19,9 @@ struct tls_context {
     atomic_uint references; /* its owner's and one of each tls */
     struct tls_settings settings;
     BIO_METHOD *method;
-    uint8_t psk[32];          /* tls_psk.c: the pre-shared key, whose identity is settings.key */
+    /* tls_psk.c: a key for each secret. Their purpose is settings.key. */
+    uint8_t psks[TLS_PSK_SECRETS_MAX][TLS_PSK_SIZE];
+    size_t psk_count;
     pthread_mutex_t lock;     /* guards what follows: a reload may come from another thread than handshakes */
     struct tls_loaded loaded; /* in force */
     uint64_t stamp;           /* of the files that were read, or tried, last */

@@ -12,4 +12,9 @@
  * constant, and is sent in plain text as the key's identity. `client` selects tls_connect(). Cannot fail. */
 struct tls_context *tls_context_open_psk(struct slice secret, const char *purpose, bool client);
 
+/* The same for a secret that is rotated one end at a time: the handshake succeeds if the two ends have any secret in common.
+ * `old_secret` is empty outside a rotation. Both ends must use this function. `purpose` is not sent. */
+struct tls_context *tls_context_open_rotating_psk(struct slice secret, struct slice old_secret, const char *purpose,
+                                                  bool client);
+
 #endif

@@ -57,6 +57,10 @@ bool roster_update(struct roster *roster, const struct topology *t, bool is_curr
 {
     bool changed = !roster->cluster && topology_level(t) >= LEVEL_BEFORE_VERSION_1;
     if (changed) roster->cluster = cluster_home_id(t);
+    if (topology_level(t) >= LEVEL_OF_VERSION_1_3 && topology_level(t) > roster->level) {
+        roster->level = topology_level(t);
+        changed = true;
+    }
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
         changed |= update_entry(&roster->of[node], topology_member(t, (uint8_t)node), is_current);
     return changed;
@@ -65,6 +69,7 @@ bool roster_update(struct roster *roster, const struct topology *t, bool is_curr
 void roster_format(const struct roster *roster, bool for_level_6, struct buf *text)
 {
     if (!for_level_6 && roster->cluster) buf_printf(text, "cluster = %llu\n", (unsigned long long)roster->cluster);
+    if (!for_level_6 && roster->level) buf_printf(text, "level = %u\n", roster->level);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         const struct roster_entry *entry = &roster->of[node];
         if (!entry->known || (for_level_6 && !roster_has_data_id(entry))) continue;
@@ -125,6 +130,12 @@ static bool parse_line(struct slice line, struct roster *roster)
     struct slice key = next_word(&line);
     if (!key.size) return true;
     if (!slice_is(next_word(&line), "=")) return false;
+    if (slice_is(key, "level")) {
+        uint64_t level = 0;
+        if (!split_decimal(next_word(&line), UINT16_MAX, &level)) return false;
+        roster->level = (uint16_t)level;
+        return !next_word(&line).size;
+    }
     bool is_valid = slice_is(key, "cluster")
                         ? split_decimal(next_word(&line), UINT64_MAX, &roster->cluster)
                         : split_decimal(key, MEMBERS_MAX - 1, &node) && node && parse_entry(&line, &roster->of[node]);

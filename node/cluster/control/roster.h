@@ -21,6 +21,7 @@ struct roster_entry {
 
 struct roster {
     uint64_t cluster; /* derived from the cluster ID; 0 below LEVEL_BEFORE_VERSION_1 */
+    uint16_t level;   /* the highest feature level that the cluster has had; 0 below LEVEL_OF_VERSION_1_3 */
     struct roster_entry of[MEMBERS_MAX];
 };
 

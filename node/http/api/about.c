@@ -80,7 +80,7 @@ static json_t *listeners_json(struct http *h)
     }
     if (settings->cluster_listen)
         json_array_append_new(array, listener_json(settings->name, "clustering", settings->cluster_listen,
-                                                   settings->link_listener_tls != NULL));
+                                                   settings->link_listener_tls || h->params.config->cluster_encryption));
     if (h->daemon) json_array_append_new(array, listener_json(settings->name, "http", h->address, false));
     if (h->https) json_array_append_new(array, listener_json(settings->name, "https", h->params.tls.address, true));
     if (h->metrics)

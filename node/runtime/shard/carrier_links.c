@@ -8,7 +8,8 @@ static void on_up(void *self, uint8_t node, uint32_t epoch, const char *name)
 {
     struct shard *s = self;
     if (s->id == 0)
-        logger_printf(s->settings->logger, LOG_INFO, s->id, "link up node=%u name=%s epoch=%u", node, name, epoch);
+        logger_printf(s->settings->logger, LOG_INFO, s->id, "link up node=%u name=%s epoch=%u encrypted=%s", node, name,
+                      epoch, link_is_encrypted(s->links, node) ? "yes" : "no");
     mem_free(s->peer_names[node & 63]);
     s->peer_names[node & 63] = mem_strdup(name);
     engine_node_role(s->engine, node, link_peer_is_witness(s->links, node));
@@ -87,6 +88,7 @@ void carrier_link_params(struct shard *s, struct link_params *params)
         .old_secret = settings->old_secret,
         .tls_listener = settings->link_listener_tls,
         .tls_dialler = settings->link_dialler_tls,
+        .encryption = settings->link_encryption,
         .foreground = node_foreground(s->node),
         .bulk_memory = engine_bulk_memory(s->engine),
         .self = s,

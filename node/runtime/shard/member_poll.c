@@ -126,6 +126,7 @@ void member_poll_run(struct member_poll *poll, const struct node_settings *setti
                                       .old_secret = settings->old_secret,
                                       .tls_listener = settings->link_listener_tls,
                                       .tls_dialler = settings->link_dialler_tls,
+                                      .encryption = settings->link_encryption,
                                       .address = settings->cluster_address};
     struct inquiries *inquiries = inquiries_open(&params);
     member_poll_start(poll, inquiries);

@@ -9,12 +9,14 @@
 #include "node/runtime/shard/member_poll.h"
 #include "node/runtime/shard/redundancy.h"
 #include "node/runtime/shard/shard_internal.h"
+#include "replication/link/encryption.h"
 #include "replication/link/inquiry.h"
 #include "router/lives.h"
 #include "router/members.h"
 
 enum { REMOVAL_GRACE_MS = 5000, REFUSAL_LOG_AGAIN_MS = 60000 };
 
+_Static_assert((int)LINK_LEVEL_OF_ENCRYPTION == (int)LEVEL_OF_VERSION_1_3, "the handshake uses feature levels");
 _Static_assert((int)MEMBER_DATA_ID_SIZE == (int)LINK_DATA_ID_SIZE, "the topology and the handshake use the same ID");
 _Static_assert((int)MEMBERS_MAX <= (int)LINK_NODES_MAX, "every member has a place in struct link_data_ids");
 
@@ -58,6 +60,7 @@ static void tell_links(struct shard *s)
         ids.generation[node] = s->roster.of[node].generation;
     }
     link_know_data_ids(s->links, &ids);
+    if (s->roster.level >= LINK_LEVEL_OF_ENCRYPTION) link_encryption_exclude_older(s->settings->link_encryption);
 }
 
 struct roster_write {
@@ -170,6 +173,7 @@ void membership_take_inquiry(struct shard *s, int fd, struct slice hello)
                                       .old_secret = settings->old_secret,
                                       .tls_listener = settings->link_listener_tls,
                                       .tls_dialler = settings->link_dialler_tls,
+                                      .encryption = settings->link_encryption,
                                       .address = settings->cluster_address,
                                       .self = s,
                                       .asked = on_asked,

@@ -144,7 +144,8 @@ struct node_settings {
     bool throttles;                                           /* bulk work makes way for small messages */
     struct net_entrance *entrances;                           /* by listener; node_add_listener() appends */
     const struct net_entrance *plain_entrances;               /* by enum shard_speaks, for node_add_listener() */
-    struct tls_context *link_listener_tls, *link_dialler_tls; /* NULL: links are plain */
+    struct tls_context *link_listener_tls, *link_dialler_tls; /* NULL: links have no certificates */
+    struct link_encryption *link_encryption;                  /* NULL: they have */
     struct tls_watch *certificates;                           /* optional */
     struct certificate_login certificate_login;
     uint32_t tls_handshake_timeout_ms;

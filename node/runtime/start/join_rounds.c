@@ -66,6 +66,7 @@ struct inquiries_params join_inquiry_params(const struct node_settings *s, uv_lo
                                      .old_secret = s->old_secret,
                                      .tls_listener = s->link_listener_tls,
                                      .tls_dialler = s->link_dialler_tls,
+                                     .encryption = s->link_encryption,
                                      .address = s->cluster_address};
 }
 

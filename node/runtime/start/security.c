@@ -4,7 +4,10 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/mem.h"
+#include "node/runtime/shard/member_files.h"
 #include "node/runtime/start/kafka.h"
+#include "replication/link/encryption.h"
 #include "replication/sys/tls_config.h"
 #include "replication/sys/tls_watch.h"
 
@@ -63,6 +66,17 @@ static int open_links(struct security *s, const struct config *c, struct err *er
     int code = open_context(s, &s->link_listener, &t, err);
     t.client = true;
     return code ? code : open_context(s, &s->link_dialler, &t, err);
+}
+
+/* The recorded feature level applies from the first contact with a peer, long before the topology has been replayed. */
+static void open_link_encryption(struct security *s, const struct config *c, const struct node_settings *settings)
+{
+    struct roster *roster = mem_alloc(sizeof *roster);
+    s->link_encryption = link_encryption_create(slice_of(settings->secret, settings->secret_size), settings->old_secret,
+                                                c->cluster_encryption);
+    member_files_read_roster(settings, roster, NULL); /* The node reports a damaged file when it opens. */
+    if (roster->level >= LINK_LEVEL_OF_ENCRYPTION) link_encryption_exclude_older(s->link_encryption);
+    mem_free(roster);
 }
 
 static int read_trusted(struct security *s, const struct config *c, size_t *count, struct err *err)
@@ -207,6 +221,7 @@ int security_open(struct security *s, const struct config *c, struct node_listen
     amqp10_setup_init(&s->amqp10, c, settings);
     if (!code) code = add_websocket(s, &c->web_amqp, SHARD_SPEAKS_WEB_AMQP, listeners, err);
     if (!code && *c->cluster_ssl.certfile) code = open_links(s, c, err);
+    else if (!code && settings->cluster_listen) open_link_encryption(s, c, settings);
     if (!code) code = open_https(s, c, err);
     if (code) security_close(s);
     warn_of_ciphers(&c->ssl_options, "ssl_options", settings->logger);
@@ -220,6 +235,7 @@ int security_open(struct security *s, const struct config *c, struct node_listen
     settings->plain_entrances = s->plain_entrances;
     settings->link_listener_tls = s->link_listener;
     settings->link_dialler_tls = s->link_dialler;
+    settings->link_encryption = s->link_encryption;
     settings->tls_handshake_timeout_ms = (uint32_t)c->ssl_handshake_timeout_ms;
     return code;
 }
@@ -256,6 +272,8 @@ void security_close(struct security *s)
     if (s->clients) tls_context_close(s->clients);
     if (s->link_listener) tls_context_close(s->link_listener);
     if (s->link_dialler) tls_context_close(s->link_dialler);
+    link_encryption_destroy(s->link_encryption);
+    s->link_encryption = NULL;
     if (s->https) tls_context_close(s->https);
     if (s->metrics) tls_context_close(s->metrics);
     for (size_t i = 0; i < SHARD_PROTOCOLS; i++) {

@@ -15,7 +15,8 @@
 
 struct security {
     struct tls_context *clients;                      /* NULL: no listener with TLS */
-    struct tls_context *link_listener, *link_dialler; /* NULL: links are plain */
+    struct tls_context *link_listener, *link_dialler; /* NULL: links have no certificates */
+    struct link_encryption *link_encryption;          /* NULL: they have, or the node has no peers */
     struct tls_context *https, *metrics;              /* NULL: no such port */
     struct tls_context *web[SHARD_PROTOCOLS];         /* of the WebSocket listeners; the same */
     struct tls_watch *watch;                          /* borrowed */

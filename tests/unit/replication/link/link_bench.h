@@ -60,6 +60,7 @@ struct bench_setting { /* zero: as usual */
     const char *told;   /* as listening address */
     const char *listen; /* really */
     struct tls_context *tls_listener, *tls_dialler;
+    struct link_encryption *encryption;
     const struct foreground *foreground;
 };
 
@@ -236,6 +237,7 @@ static inline struct bench_node *node_open(struct bench *b, uint8_t node, struct
         .old_secret = slice_str(setting.old_secret ? setting.old_secret : ""),
         .tls_listener = setting.tls_listener,
         .tls_dialler = setting.tls_dialler,
+        .encryption = setting.encryption,
         .foreground = setting.foreground,
         .self = n,
         .up = on_up,
