@@ -7,6 +7,8 @@ import sys
 from ..access.users import is_password_of, tags_of
 from ..cli.formatters import FOR_MACHINES, Message, Report
 from ..cli.outcome import DATA, BadUsage, Failure, Refused
+from ..cli.private_file import write_private
+from ..cli.redact import hide_secrets
 from ..cli.progress import Progress
 from ..commands import command
 from .destinations import Destinations, key_of, member, named_by
@@ -64,11 +66,9 @@ def export_definitions(call):
     text = json.dumps(found, separators=(",", ":"), ensure_ascii=False)
     if call.words[0] == "-":
         return Message(text, "message", wrapped=False)
-    path, part = call.words[0], call.words[0] + ".part"
+    path = call.words[0]
     try:
-        with open(part, "w", encoding="utf-8") as file:
-            file.write(text)
-        os.replace(part, path)      # never half a file under the name that was asked for
+        write_private(path, text)
     except OSError as error:
         raise Failure(f"cannot write {path}: {error.strerror}", DATA) from None
     return None
@@ -376,4 +376,4 @@ def difference_text(difference):
 
 
 def hidden(key, value):
-    return "(hidden)" if key in ("password_hash", "password_scram") else json.dumps(value, ensure_ascii=False)
+    return "(hidden)" if key in ("password_hash", "password_scram") else hide_secrets(json.dumps(value, ensure_ascii=False))
