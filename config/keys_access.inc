@@ -32,8 +32,8 @@
  "The backend that the `cache` backend uses for authentication only.", .example = "http"},
 {"auth_cache.cached_backend.authz", KEY_TEXT, AT(auth_cached_authz), "", 0, 0,
  "The backend that the `cache` backend uses for authorization only.", .example = "internal"},
-{"strict_permissions", KEY_BOOLEAN, AT(strict_permissions), "false", 0, 0,
- "Add [permission checks](../operate/security.md#strict-permissions) that RabbitMQ lacks. Use the same value on "
+{"strict_permissions", KEY_BOOLEAN, AT(strict_permissions), "true", 0, 0,
+ "Apply the [permission checks](../operate/security.md#strict-permissions) that RabbitMQ lacks. Use the same value on "
  "all nodes."},
 {"auth_cache.cache_ttl", KEY_INTEGER, AT(auth_cache_ttl_ms), "15000", 0, 86400000,
  "How long decisions of the HTTP and LDAP backends are cached, in milliseconds, even without the `cache` backend. "

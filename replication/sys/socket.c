@@ -150,10 +150,17 @@ void socket_name(int fd, bool peer, char text[static SOCKET_TEXT_MAX])
     if (socket_end(fd, peer, &s)) socket_end_text(&s, text);
 }
 
-bool socket_end_is_loopback(const struct sockaddr_storage *s)
+bool socket_end_is_local(const struct sockaddr *address)
 {
-    if (s->ss_family == AF_INET) return ntohl(((const struct sockaddr_in *)s)->sin_addr.s_addr) >> 24 == 127;
-    return s->ss_family == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)s)->sin6_addr);
+    static const uint8_t proxy[] = {127, 255, 255, 254};
+    const uint8_t *v4 = NULL;
+    if (address->sa_family == AF_INET) v4 = (const uint8_t *)&((const struct sockaddr_in *)address)->sin_addr;
+    if (address->sa_family == AF_INET6) {
+        const struct in6_addr *v6 = &((const struct sockaddr_in6 *)address)->sin6_addr;
+        if (!IN6_IS_ADDR_V4MAPPED(v6)) return IN6_IS_ADDR_LOOPBACK(v6);
+        v4 = v6->s6_addr + sizeof *v6 - sizeof proxy;
+    }
+    return v4 && v4[0] == IN_LOOPBACKNET && memcmp(v4, proxy, sizeof proxy) != 0;
 }
 
 int socket_error(int fd)

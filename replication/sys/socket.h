@@ -32,7 +32,9 @@ int socket_listen(const char *address, int backlog, int *fd, struct err *err);
 bool socket_end(int fd, bool peer, struct sockaddr_storage *address);
 /* `host:port`, IPv6 in brackets. */
 void socket_end_text(const struct sockaddr_storage *address, char text[static SOCKET_TEXT_MAX]);
-bool socket_end_is_loopback(const struct sockaddr_storage *address);
+/* Returns true if a client with this address is on this machine. That is any loopback address but 127.255.255.254, from
+ * which a proxy on this machine connects on behalf of remote clients. */
+bool socket_end_is_local(const struct sockaddr *address);
 /* The text of socket_end(); empty when the socket has none. */
 void socket_name(int fd, bool peer, char text[static SOCKET_TEXT_MAX]);
 int socket_error(int fd);        /* SO_ERROR: an errno value, 0 when there is none */

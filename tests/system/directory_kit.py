@@ -119,7 +119,7 @@ class Directory:
     def settings(self, more: dict | None = None) -> dict:
         """The keys of `more` lack their prefix."""
         keys = {"servers.1": "127.0.0.1", "port": self.port, "user_dn_pattern": PATTERN, "group_lookup_base": GROUPS,
-                "timeout": 20000, **(more or {})}
+                "timeout": 20000, "queries.vhost_access": "{constant, true}", **(more or {})}
         return {"auth_backends.1": "ldap", "auth_backends.2": "internal", "cluster.groups": "2",
                 **{f"auth_ldap.{key}": str(value) for key, value in keys.items()}}
 

@@ -73,7 +73,8 @@ def test_configuration(tmp_path: pathlib.Path) -> None:
     settings = {f"{prefix}.{name}": str(path) for prefix in ("ssl_options", *backends) for name, path in files.items()}
     settings |= {f"auth_http.{name}_path": f"https://127.0.0.1:{port}/" for name in ("user", "vhost", "resource")}
     settings |= {"listeners.ssl.1": f"127.0.0.1:{port}", "auth_backends.1": "internal", "auth_backends.2": "http",
-                 "auth_backends.3": "ldap", "auth_ldap.servers.1": "127.0.0.1", "auth_ldap.port": str(port), "auth_ldap.use_ssl": "true"}
+                 "auth_backends.3": "ldap", "auth_ldap.servers.1": "127.0.0.1", "auth_ldap.port": str(port), "auth_ldap.use_ssl": "true",
+                 "auth_ldap.queries.vhost_access": "{constant, false}"}
     with kit.cluster(nodes=1, settings=settings) as made:
         assert days_left(made.nodes[0]) == {("amqp/ssl", f"127.0.0.1:{port}"): 300, ("ca", "both.pem"): 300,
                                             **{(backend, "own.pem"): 300 for backend in backends}}

@@ -10,11 +10,15 @@ import subprocess
 import tempfile
 import threading
 import time
+import types
+
+import pytest
 
 import amqp
 import kit
 import places
 from ctl_kit import Tools
+from http_api import Api
 from network_kit import ask_agent
 from ports import free_base_port
 from queue_kit import fill, ready
@@ -299,11 +303,31 @@ def test_other_zones_are_backups():
             check_four_clients("UP", [0, 4, 0])
 
 
-def test_warning_about_loopback():
-    """The generator warns if remote clients would reach a node over its loopback interface"""
-    for host, options, warns in (("127.0.0.1", "--listen *:5672", True), ("[::1]", "--listen-mqtt :1883", True),
-                                 ("localhost", "--proxy --listen-http 10.0.0.9:15672", True), ("127.0.0.1", "", False),
-                                 ("127.0.0.1", "--proxy --listen *:5672", False), ("10.0.0.1", "--listen *:5672", False)):
-        done = subprocess.run([places.ROOT / "ha/haproxy/generate", f"--node=a={host}:5673:15673", *options.split()],
-                              capture_output=True, text=True, check=True)
-        assert ("can log in as guest" in done.stderr) == warns, f"{host} with {options}: {done.stderr}"
+def test_remote_clients_are_not_local(tmp_path):
+    """Behind a public address of HAProxy, guest cannot log in, although HAProxy reaches the node over the loopback interface"""
+    def generate(host, *options):
+        return subprocess.run([places.ROOT / "ha/haproxy/generate", f"--node=a={host}", *options], capture_output=True, text=True)
+
+    for host, options, is_marked in (("localhost", "--proxy --listen-http 10.0.0.9:15672", True), ("127.0.0.1", "", False),
+                                     ("127.0.0.1", "--proxy --listen *:5672", False), ("10.0.0.1", "--listen *:5672", False)):
+        assert ("source 127.255.255.254" in generate(f"{host}:5673:15673", *options.split()).stdout) == is_marked, f"{host} {options}"
+    assert "could log in as guest" in generate("[::1]:5673:15673", "--listen-mqtt", ":1883").stderr
+
+    with kit.cluster(nodes=1) as cluster:
+        node, port = cluster.nodes[0], free_base_port()
+        Api(node).put("/users/ann", {"password": "secret", "tags": "management"})
+        Api(node).put("/permissions/%2F/ann", {"configure": "", "write": "", "read": ""})
+        text = generate(f"localhost:{node.amqp_port}:{node.http_port}", f"--listen=*:{port}", f"--listen-http=*:{port + 1}").stdout
+        (tmp_path / "haproxy.cfg").write_text(text.replace("bind *:", "bind 127.0.0.1:"))   # The test itself stays on loopback.
+        cluster.haproxy.start(["haproxy", "-db", "-f", str(tmp_path / "haproxy.cfg")])
+        try:
+            proxy = types.SimpleNamespace(host="127.0.0.1", amqp_port=port, http_port=port + 1)
+            kit.wait_for("HAProxy", lambda: Api(proxy, "ann", "secret")("GET", "/whoami").status == 200)
+            Api(proxy)("GET", "/whoami", expect=401)
+            kit.connect(proxy, user="ann", password="secret").close()
+            with pytest.raises(amqp.Closed, match="ACCESS_REFUSED"):
+                kit.connect(proxy)
+        finally:
+            cluster.haproxy.stop(5)
+        for client, status in ("192.0.2.1", 401), ("127.0.0.1, 192.0.2.1", 401), ("127.0.0.1", 200):
+            Api(node)("GET", "/whoami", expect=status, **{"X-Forwarded-For": client})

@@ -181,6 +181,15 @@ def test_localhost_needs_its_own_certificate():
             kit.wait_for_log(cluster.nodes[0], "TLS handshake")
 
 
+def test_passwords_leave_the_machine_only_encrypted():
+    """If any server is on another machine, StartTLS is required unless it is turned off"""
+    with directory_kit.running() as directory:
+        # The second server is this machine too, but its address does not say so.
+        for keys, code in ({}, 403), ({"use_starttls": "false"}, 0):
+            with kit.cluster(nodes=1, settings=directory.settings({"servers.2": "::ffff:127.0.0.1", **keys})) as cluster:
+                assert decide(cluster.nodes[0], "anna", "anna secret") == code
+
+
 def test_directory_hangs_during_a_failover():
     """While the directory hangs and a leader is killed, internal users log in and LDAP users' messages flow"""
     with directory_kit.running() as directory:
@@ -217,6 +226,10 @@ def test_configuration():
     """Mistakes are refused by name, but only if LDAP is in use; an upgrade does not turn it on"""
     folder = pathlib.Path(tempfile.mkdtemp())
     used = "auth_backends.1 = ldap\nauth_backends.2 = internal\nauth_ldap.servers.1 = 127.0.0.1\n"
+    code, output = check_config(folder, used)
+    assert code and "auth_ldap.queries.vhost_access is missing" in output, output
+    assert check_config(folder, used.replace("1 = ldap", "1.authn = ldap\nauth_backends.1.authz = internal"))[0] == 0, "passwords only"
+    used += "auth_ldap.queries.vhost_access = {constant, true}\n"
     mistakes = ["auth_ldap.use_sll = true", "auth_ldap.port = x", "auth_ldap.queries.vhost_access = {in_grop, \"a\"}",
                 "auth_ldap.other_bind.password = $(NOT_SET_ANYWHERE)", "auth_ldap.other_bind.password = encrypted:AAAA"]
     for line in mistakes:

@@ -109,7 +109,7 @@ def check_federation(admin, ann, strict):
 @pytest.mark.parametrize("strict", [False, True])
 def test_strict_permissions(strict):
     """strict_permissions closes the detours that RabbitMQ leaves open; half messages are protected without it"""
-    with kit.cluster(nodes=1, settings={"strict_permissions": "true"} if strict else {}) as cluster:
+    with kit.cluster(nodes=1, settings={} if strict else {"strict_permissions": "false"}) as cluster:
         admin, ann = Api(cluster.nodes[0]), make_user(cluster.nodes[0], "ann", "policymaker")
         check_forwarding(admin, ann, strict)
         check_links(admin, ann, strict)

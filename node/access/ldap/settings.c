@@ -1,9 +1,11 @@
 #include "node/access/ldap/settings.h"
 
+#include <arpa/inet.h>
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <strings.h>
 
+#include "config/backends.h"
 #include "node/access/auth/ldap_query.h"
 
 enum { PORT = 389, TIMEOUT_MS = 3000, IDLE_TIMEOUT_MS = 300000, THREADS = 8, TIMEOUT_MS_MAX = 600000 };
@@ -101,11 +103,20 @@ static void read_servers(struct key_reader *r, struct directory_settings *s)
     if (!s->server_count) refuse(r, "servers.1", "the backend ldap needs at least one server");
 }
 
+static bool is_on_this_machine(const char *host)
+{
+    struct in_addr address;
+    if (inet_pton(AF_INET, host, &address) == 1) return ntohl(address.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
+    return strcmp(host, "::1") == 0 || strcmp(host, "localhost") == 0;
+}
+
 static void read_tls(struct key_reader *r, struct directory_settings *s)
 {
     bool tls12 = false, tls13 = false;
     s->use_ssl = choice(r, "use_ssl", "true", "false", false);
-    s->use_starttls = choice(r, "use_starttls", "true", "false", false);
+    bool is_remote = false;
+    for (size_t i = 0; i < s->server_count; i++) is_remote |= !is_on_this_machine(s->servers[i]);
+    s->use_starttls = choice(r, "use_starttls", "true", "false", is_remote && !s->use_ssl);
     if (s->use_ssl && s->use_starttls) refuse(r, "use_starttls", "it conflicts with auth_ldap.use_ssl; remove one");
     s->verify = choice(r, "ssl_options.verify", "verify_peer", "verify_none", true);
     const char *system_file = getenv("SSL_CERT_FILE");
@@ -139,8 +150,24 @@ static void refuse_the_rest(struct key_reader *r)
     }
 }
 
+static bool authorizes(const struct config *c)
+{
+    struct auth_chain_entry chain[CONFIG_LIST_MAX];
+    size_t count = config_auth_chain(c, chain);
+    for (size_t i = 0; i < count; i++)
+        if (chain[i].authz == AUTH_BACKEND_LDAP) return true;
+    return false;
+}
+
+/* Without the vhost query, either default would do harm: one admits the whole directory to every vhost, and the other locks
+ * out the clients of a configuration from RabbitMQ. The other queries only narrow what that one grants. */
 static int read_queries(struct directory_settings *s, const struct config *c, struct err *err)
 {
+    if (authorizes(c) && !*c->ldap.queries[CONFIG_LDAP_VHOST])
+        return (int)err_set(err, ERR_INVALID,
+                            "%s is missing; set it to say who may use which vhost, or to {constant, true} to let every "
+                            "user of the directory use all vhosts",
+                            config_ldap_query_key(CONFIG_LDAP_VHOST));
     for (enum config_ldap_query i = CONFIG_LDAP_VHOST; i < CONFIG_LDAP_QUERY_COUNT; i++) {
         const char *otherwise = i == CONFIG_LDAP_TAGS ? "[]" : "{constant, true}";
         const char *query = *c->ldap.queries[i] ? c->ldap.queries[i] : otherwise;

@@ -19,6 +19,7 @@
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
 #include "node/system/logger/logger.h"
+#include "replication/sys/socket.h"
 #include "router/migration_vhost.h"
 
 static const struct sockaddr *address_of(const struct request *r)
@@ -27,15 +28,21 @@ static const struct sockaddr *address_of(const struct request *r)
     return info ? info->client_addr : NULL;
 }
 
+/* These headers can only take the status of a local client away, so it does not matter who has written them. */
+static bool is_forwarded_from_elsewhere(const struct request *r)
+{
+    static const char *const names[] = {"X-Forwarded-For", "X-Real-IP", "Forwarded"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const char *client = request_header(r, names[i]);
+        if (client && strcmp(client, "127.0.0.1") != 0 && strcmp(client, "::1") != 0) return true;
+    }
+    return false;
+}
+
 static bool is_local(const struct request *r)
 {
     const struct sockaddr *address = address_of(r);
-    if (r->local) return true;
-    if (address && address->sa_family == AF_INET)
-        return ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr) >> 24 == 127;
-    if (!address || address->sa_family != AF_INET6) return false;
-    const struct in6_addr *v6 = &((const struct sockaddr_in6 *)address)->sin6_addr;
-    return IN6_IS_ADDR_LOOPBACK(v6) || (IN6_IS_ADDR_V4MAPPED(v6) && v6->s6_addr[12] == 127);
+    return r->local || (address && socket_end_is_local(address) && !is_forwarded_from_elsewhere(r));
 }
 
 /* Counts the attempt, too. `user` is NULL for a bearer token. */

@@ -27,7 +27,7 @@ static void end_errno(struct net_socket *s, int error, const char *what);
 static void name_ends(struct net_socket *s, const struct sockaddr_storage *peer)
 {
     struct sockaddr_storage local;
-    s->loopback = socket_end_is_loopback(peer);
+    s->loopback = socket_end_is_local((const struct sockaddr *)peer);
     if (peer->ss_family) socket_end_text(peer, s->peer);
     if (socket_end(s->fd, false, &local)) socket_end_text(&local, s->local);
 }

@@ -27,7 +27,7 @@ static void take(struct net_socket *s, const struct proxy_header *h)
 {
     if (!h->proxied) return;
     /* Without a list of proxies anybody can send a header, so only a local peer can say that its client is local. */
-    s->loopback = socket_end_is_loopback(&h->source) && (s->entrance->trusted_count || s->loopback);
+    s->loopback = socket_end_is_local((const struct sockaddr *)&h->source) && (s->entrance->trusted_count || s->loopback);
     socket_end_text(&h->source, s->peer);
     socket_end_text(&h->destination, s->local);
     s->is_proxied = true;
