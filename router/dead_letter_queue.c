@@ -7,15 +7,9 @@ static bool fits_behind_prefix(struct slice name)
     return strlen(DEAD_LETTER_QUEUE_PREFIX) + name.size <= TOPOLOGY_NAME_MAX;
 }
 
-struct slice dead_letter_queue_source(struct slice name)
-{
-    while (dead_letter_queue_has_name(name)) split_prefix(&name, DEAD_LETTER_QUEUE_PREFIX);
-    return name;
-}
-
 bool dead_letter_queue_has_name(struct slice name)
 {
-    return split_prefix(&name, DEAD_LETTER_QUEUE_PREFIX) && name.size;
+    return parking_is_queue(name);
 }
 
 /* A policy's pattern for a queue often matches its dead-letter queue too. That does not show that its author may read

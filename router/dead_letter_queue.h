@@ -1,26 +1,21 @@
 /* The default for failing messages of JMS queues: a delivery limit, and a dead-letter queue for each queue.
  *
- * The dead-letter queue of NAME is "amq.dlq.NAME". No older queue can have such a name, so the name alone says whose
- * messages it holds, also after that queue is deleted. Permissions on it are those on NAME.
+ * The dead-letter queue of a queue is its parking queue (parking.h).
  *
  * Pure; any thread. */
 #ifndef WARREN_ROUTER_DEAD_LETTER_QUEUE_H
 #define WARREN_ROUTER_DEAD_LETTER_QUEUE_H
 
-#include "router/queue_settings.h"
-#include "router/topology.h"
+#include "router/parking.h"
 
-#define DEAD_LETTER_QUEUE_PREFIX "amq.dlq."
+#define DEAD_LETTER_QUEUE_PREFIX PARKING_QUEUE_PREFIX
 /* A boolean policy key. With "x-" in front it is a queue argument, which other declarations need not repeat. */
 #define DEAD_LETTER_QUEUE_KEY "jms-dead-letters"
 #define DEAD_LETTER_QUEUE_ARGUMENT "x-jms-dead-letters"
 
 enum { DEAD_LETTER_QUEUE_DELIVERY_LIMIT = 6 /* redeliveries, as in ActiveMQ */ };
 
-/* Returns the name of the queue whose dead letters the queue `name` holds, or else `name`. It borrows from `name`. */
-struct slice dead_letter_queue_source(struct slice name);
-
-/* Returns true for the name of a dead-letter queue. */
+/* Returns true for the name of any parking queue. */
 bool dead_letter_queue_has_name(struct slice name);
 
 /* Returns true if the queue `name` is a dead-letter queue to which this policy key does not apply. */

@@ -650,6 +650,11 @@ static void lift_delivery_limit(const struct queue_record *queue, struct queue_s
     if (!has_argument(queue, setting_of_key("delivery-limit"))) settings->delivery_limit = QUEUE_NO_LIMIT;
 }
 
+static bool is_set(const struct policy_match *m, const struct queue_record *queue, const char *key)
+{
+    return has_argument(queue, setting_of_key(key)) || value_for_queue(m, queue, key);
+}
+
 bool policy_queue_arguments(const struct topology *t, const struct queue_record *queue, struct queue_settings *out)
 {
     struct policy_match m;
@@ -665,6 +670,8 @@ bool policy_queue_arguments(const struct topology *t, const struct queue_record 
     if (level >= LEVEL_OF_VERSION_1 && !out->is_log) jms_apply_defaults(queue, out);
     if (dead_letter_queue_has_name(queue->name)) lift_delivery_limit(queue, out);
     if (level >= LEVEL_OF_VERSION_1_1) add_jms_failure_defaults(t, &m, queue, out);
+    if (level >= LEVEL_OF_VERSION_1_3)
+        parking_apply_defaults(queue, is_set(&m, queue, "dead-letter-strategy"), is_set(&m, queue, "delivery-limit"), out);
     return true;
 }
 

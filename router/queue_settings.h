@@ -81,6 +81,7 @@ struct queue_settings {
     bool auto_delete;
     bool single_active_consumer;
     bool has_dead_letter_exchange; /* The exchange can be "". */
+    bool parks_at_delivery_limit;  /* Nobody has set that limit or the exchange (parking.h); from feature level 16 on. */
     uint8_t max_priority;          /* 0: no priorities */
     uint8_t overflow;              /* enum queue_overflow */
     uint8_t delayed_retry;         /* enum delayed_retry */
@@ -116,6 +117,7 @@ struct queue_settings {
         struct slice vhost, queue; /* queue.data is NULL if there is no origin. */
         uint64_t vhost_id;
         bool at_least_once;
+        bool parks; /* Nobody has set a strategy, so a dead letter does not wait for a route; from feature level 16 on. */
     } origin;
     /* The names let a trace be found after its queue is deleted. */
     struct trace_settings {

@@ -163,6 +163,12 @@ groups:
         annotations:
           summary: '{{ $value }} messages were discarded in the last 10 minutes (reason: {{ $labels.reason }})'
           description: 'Run warrenctl list_queues name discarded_by_reason to find the queues. For delayed messages and half messages, run warrenctl message_totals. See docs/operate/troubleshooting.md#warren-discarded-the-message'
+      - alert: WarrenMessagesParked
+        expr: warren_messages_parked > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has {{ $value }} parked messages, which could not go on'
+          description: 'Browse the queues whose names begin with amq.dlq, fix the cause that x-parked-reason gives, and run warrenctl unpark_messages. See docs/use/parked-messages.md#send-parked-messages-on'
       - alert: WarrenHalfMessagesOverdue
         expr: warren_messages_half_overdue > 0
         for: 5m

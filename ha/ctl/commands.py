@@ -42,6 +42,7 @@ FAMILIES = {
         "list_bindings list_channels list_connections list_consumers list_exchanges list_half_messages "
         "list_queues list_unresponsive_queues"),
     "queues.queues": "cancel_sync_queue delete_queue move_messages pause_queue purge_queue replay_messages resume_queue sync_queue",
+    "queues.parked": "unpark_messages",
     "messages.message_browse": "browse_messages search_messages",
     "messages.message_actions": "delete_messages return_messages",
     "messages.message_files": "download_message export_messages import_messages",

@@ -36,7 +36,8 @@ static void print_range(const char *type, const struct setting_row *row)
 
 static void print_choices(const struct setting_row *row)
 {
-    printf("`%s`%s", row->choices[0], row->field ? " (default)" : "");
+    bool has_default = row->field && row != setting_of_key("dead-letter-strategy"); /* No value selects parking. */
+    printf("`%s`%s", row->choices[0], has_default ? " (default)" : "");
     for (size_t i = 1; row->choices[i]; i++) printf("%s`%s`", row->choices[i + 1] ? ", " : " or ", row->choices[i]);
 }
 

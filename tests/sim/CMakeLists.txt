@@ -14,7 +14,8 @@ add_library(sim_cluster OBJECT world.c node.c shards.c data.c watch.c net.c clie
 target_link_libraries(sim_cluster sim_command sim_disk node_protocols_stream node_runtime_engine replication_link node_protocols_amqp_session node_formats_amqp node_queue_meta node_queue_machine replication_group replication_cluster router base)
 
 add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c swarm/discards.c
-    swarm/operator.c swarm/mover.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c
+    swarm/operator.c swarm/mover.c swarm/parking.c
+    swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c
     swarm/inspector.c swarm/model_trace.c swarm/model_dispatch.c swarm/model_rate.c swarm/stomp_gateway.c swarm/amqp10_gateway.c
     swarm/model_fair.c swarm/amqp10_message.c swarm/temporary.c mqtt/device.c mqtt/fleet.c mqtt/leftovers.c mqtt/model_deliveries.c
     mqtt/model_order.c mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c

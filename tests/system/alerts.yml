@@ -48,6 +48,16 @@ tests:
       - eval_time: 18m
         alertname: WarrenMemberMissing
         exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a cannot reach 1 of the cluster members', description: 'Run warrenctl cluster_status to find the missing nodes, and start them. If a server is permanently lost, see docs/operate/membership.md#replace-a-failed-server'}}]
+  - name: a single message is parked, and sent on
+    interval: 1m
+    input_series:
+      - {series: 'warren_messages_parked{instance="a"}', values: '0 0 1 1 0 0'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: WarrenMessagesParked}
+      - eval_time: 2m
+        alertname: WarrenMessagesParked
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a has 1 parked messages, which could not go on', description: 'Browse the queues whose names begin with amq.dlq, fix the cause that x-parked-reason gives, and run warrenctl unpark_messages. See docs/use/parked-messages.md#send-parked-messages-on'}}]
+      - {eval_time: 5m, alertname: WarrenMessagesParked}
   - name: transactions stay open for ten minutes
     interval: 1m
     input_series:

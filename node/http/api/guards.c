@@ -70,11 +70,13 @@ bool guard_queue_action(struct request *r, struct answer *a)
 {
     struct slice action = body_text(r, "action", ""), to = body_text(r, "to", "");
     bool pauses = slice_is(action, "pause") || slice_is(action, "resume");
-    if (!pauses && !slice_is(action, "move") && !slice_is(action, "replay")) return true; /* it changes nothing */
+    bool unparks = slice_is(action, "unpark");
+    if (!pauses && !unparks && !slice_is(action, "move") && !slice_is(action, "replay")) return true; /* it changes nothing */
     if (!caller_has(r, TAG_POLICYMAKER)) {
         answer_error(a, 401, "not_authorised", "Not policymaker user");
         return false;
     }
     if (pauses) return needs(r, AUTH_CONFIGURE, RESOURCE_QUEUE, r->captures[1], a);
+    if (unparks) to = r->captures[1];
     return guard_queue_read(r, a) && (!to.size || needs(r, AUTH_WRITE, RESOURCE_QUEUE, to, a));
 }

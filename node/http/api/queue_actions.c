@@ -5,6 +5,7 @@
 #include "node/http/state/audit.h"
 #include "node/http/state/items.h"
 #include "router/members.h"
+#include "router/parking.h"
 #include "router/queue_arguments.h"
 
 /* What the member "what" names; without it: `otherwise`. 0: answered. */
@@ -105,6 +106,15 @@ static void move_messages(struct request *r, struct answer *a)
     audit_transfer(r, "queue.moved", "moved", a);
 }
 
+static void unpark_messages(struct request *r, struct answer *a)
+{
+    if (!shared_answer(r, a)) return;
+    if (!parking_is_queue(r->captures[1]) || is_stream(r))
+        answer_bad(a, "only the messages of a parking queue, such as amq.dlq.NAME, can be sent on");
+    else queue_move(r, a);
+    audit_transfer(r, "queue.unparked", "moved", a);
+}
+
 static void replay_messages(struct request *r, struct answer *a)
 {
     if (!shared_answer(r, a)) return;
@@ -122,6 +132,7 @@ void api_queue_actions(struct request *r, struct answer *a)
     else if (slice_is(action, "pause")) pause_parts(r, a);
     else if (slice_is(action, "resume")) change(r, 0, parts_of(r, PAUSE_BOTH, a), a);
     else if (slice_is(action, "move")) move_messages(r, a);
+    else if (slice_is(action, "unpark")) unpark_messages(r, a);
     else if (slice_is(action, "replay")) replay_messages(r, a);
     else answer_bad(a, "Unknown action %.*s", (int)action.size, (const char *)action.data);
 }

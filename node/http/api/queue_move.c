@@ -37,11 +37,11 @@ static void find_queues(struct shard *s, void *arg)
     struct work *w = arg;
     struct topology *t = broker_topology(shard_broker(s));
     const struct queue_record *from = topology_queue(t, w->vhost, w->name), *to = topology_queue(t, w->vhost, w->to);
-    w->found = from && to;
+    w->found = from && (to || !w->to.size); /* Without a target, parked messages are sent on. */
     if (!w->found) return;
     w->mover.group = from->group;
     w->mover.queue = from->id;
-    w->mover.target = to->id;
+    w->mover.target = to ? to->id : 0;
 }
 
 /* A target that keeps copies for replay grows with each move. */
@@ -97,23 +97,35 @@ json_t *queue_move_here(struct http *h, const json_t *question)
     json_t *answer = json_object();
     json_put(answer, "moved", json_number(w.mover.moved));
     json_put(answer, "looked_at", json_number(w.mover.looked));
+    if (!w.mover.target) json_put(answer, "without_destination", json_number(w.mover.without_destination));
     json_put(answer, "target_behind", json_boolean(w.mover.waiting));
     json_put(answer, "next", cursor_of(&w.mover));
     return answer;
 }
 
+static bool unparks(struct request *r)
+{
+    return slice_is(body_text(r, "action", ""), "unpark");
+}
+
+static struct slice target_of(struct request *r)
+{
+    return unparks(r) ? slice_str("") : body_text(r, "to", "");
+}
+
 static bool target_answer(struct request *r, struct answer *a)
 {
     static const char *const needed[] = {"to", NULL};
-    struct work w = {.vhost = r->captures[0], .name = r->captures[1], .to = body_text(r, "to", "")};
+    struct work w = {.vhost = r->captures[0], .name = r->captures[1], .to = target_of(r)};
     const json_t *headers = json_object_get(r->body, "headers");
     struct buf table = {0};
     bool sound = !headers || (json_is_object(headers) && table_of_json(&table, headers));
     buf_close(&table);
-    if (!body_requires(r, needed, a)) return false;
+    if (!unparks(r) && !body_requires(r, needed, a)) return false;
     shard_call_any(node_shard(r->http->params.node, 0), find_queues, &w);
     if (!sound) answer_bad(a, "headers must be a JSON object that can be converted to an AMQP field table");
-    else if (!w.found) answer_bad(a, "no queue '%.*s' in this vhost", (int)w.to.size, (const char *)w.to.data);
+    else if (!w.found || (!w.to.size && !unparks(r)))
+        answer_bad(a, "no queue '%.*s' in this vhost", (int)w.to.size, (const char *)w.to.data);
     else if (w.mover.queue == w.mover.target)
         answer_bad(a, "the source queue and the destination queue must be different");
     else return true;
@@ -123,8 +135,8 @@ static bool target_answer(struct request *r, struct answer *a)
 void queue_move(struct request *r, struct answer *a)
 {
     if (!target_answer(r, a)) return;
-    json_t *question = json_pack("{s:o, s:o, s:O}", "vhost", json_slice(r->captures[0]), "name",
-                                 json_slice(r->captures[1]), "to", json_object_get(r->body, "to"));
+    json_t *question = json_pack("{s:o, s:o, s:o}", "vhost", json_slice(r->captures[0]), "name",
+                                 json_slice(r->captures[1]), "to", json_slice(target_of(r)));
     static const char *const more[] = {"headers", "from"};
     for (size_t i = 0; i < 2; i++)
         if (json_object_get(r->body, more[i])) json_object_set(question, more[i], json_object_get(r->body, more[i]));

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "node/http/inspect/inspect_internal.h"
+#include "node/queue/machine/pending_kind.h"
 
 struct event {
     json_t *o;
@@ -61,6 +62,14 @@ static void describe_dead_letter(struct event *e, const struct trace_record *rec
     mention(e, "reason", " with reason", slice_str(reasons[record->detail % DEAD_LETTER_REASONS]));
 }
 
+static bool describe_parking(struct event *e, uint8_t kind)
+{
+    if (kind == PENDING_RESUMED) begin(e, "resumed", "Sent on from the parking queue");
+    else if (kind == PENDING_OVER_LIMIT || kind == PENDING_TURNED_DOWN) begin(e, "parked", "Parked");
+    else return false;
+    return true;
+}
+
 static void describe_removal(struct event *e, enum removal_reason reason)
 {
     if (!removal_discards(reason)) {
@@ -91,6 +100,7 @@ static void describe(struct event *e, const struct trace_record *record, struct 
         describe_dead_letter(e, record);
         return;
     case TRACE_MOVED:
+        if (describe_parking(e, record->detail)) return;
         begin(e, "moved",
               target.size ? "Moved by an operator" : "Moved by an operator to a queue that no longer exists");
         mention(e, "to", " to queue", target);

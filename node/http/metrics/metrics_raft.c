@@ -7,6 +7,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
+#include "node/queue/leader/parking_watch.h"
 #include "node/system/logger/logger.h"
 #include "router/members.h"
 
@@ -73,6 +74,7 @@ static double value_of(const struct raft_figure *f, const struct one_group *g)
 struct groups {
     uint32_t count;
     struct one_group *items; /* by id */
+    uint64_t parked;         /* messages in those that are led here */
 };
 
 static void look(struct shard *s, void *arg)
@@ -88,6 +90,7 @@ static void look(struct shard *s, void *arg)
         group_figures(group, &one->counts);
         shard_store_figures(s, id, &one->store);
         if (m && one->status.leads) one->queues = queue_machine_count(m);
+        g->parked += broker_parked_messages(shard_broker(s), id);
     }
 }
 
@@ -274,6 +277,7 @@ bool scrape_own(struct scrape *s, struct exposition *outer)
     expose(e, "messages_half_overdue", "gauge",
            "Half messages that have outlasted their status checks",
            t->machines.overdue_halves);
+    expose(e, "messages_parked", "gauge", "Messages in parking queues, which could not go on", g.parked);
     expose(e, "transactions_prepared", "gauge",
            "Commits that wait for their outcome, counted in each Raft group that they wait in", t->machines.prepared);
     expose(e, "transactions_orphaned", "gauge",

@@ -242,6 +242,27 @@ function moveForm(place) {
     );
 }
 
+const isParking = q => /^amq\.dlq(\.|-exchange\.|-other$)/.test(q.name);
+
+function unparking(q, place, context) {
+    return button(
+        "Send parked messages on",
+        async () => {
+            const asked = {action: "unpark"};
+            let left = 0;
+            do {
+                const answer = await call("POST", `${place}/actions`, asked);
+                left += answer.without_destination;
+                asked.from = answer.next;
+            } while (asked.from !== null);
+            context.redraw();
+            if (left) throw new Error(`Messages that still have no destination, and stay parked: ${left}.`);
+        },
+        false,
+        `Send all messages in queue ${q.name} on to their destinations? That includes half messages whose transactions were never decided.`,
+    );
+}
+
 function pausing(q, what, effect, place, context) {
     const paused = q.paused === what || q.paused === "both",
         action = paused ? "resume" : "pause";
@@ -265,6 +286,7 @@ function offeredActions(q, may, permits) {
         publish: may.useQueues && permits("write", "exchange", ""),
         read: isUsable && read,
         move: isUsable && read && may.manage(q.vhost) && may.onSomeName("write", q.vhost),
+        ...(isParking(q) && {unpark: isUsable && read && write && may.manage(q.vhost)}),
         pause: may.useQueues && configure && may.manage(q.vhost),
         remove: isUsable && configure,
     };
@@ -349,6 +371,7 @@ export async function queue([vhost, name], context) {
         h(
             "p",
             {className: "tools"},
+            offers.unpark && unparking(q, place, context),
             offers.pause && !isLog(q) && pausing(q, "deliveries", "Consumers receive no messages until you resume deliveries.", place, context),
             offers.pause && pausing(
                 q,

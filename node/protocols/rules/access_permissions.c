@@ -2,8 +2,8 @@
 #include "base/split.h"
 #include "node/access/audit/event.h"
 #include "node/protocols/rules/access_internal.h"
-#include "router/dead_letter_queue.h"
 #include "router/migration_vhost.h"
+#include "router/parking.h"
 
 static const char *const permission_names[AUTH_PERMISSION_COUNT] = {"configure", "write", "read"};
 
@@ -41,13 +41,28 @@ static bool lacks_tags(const struct principal *p, unsigned tags)
     return tags && !auth_is_open(access_auth(p)) && !(access_tags(p) & tags);
 }
 
+/* A parking queue has the permissions of its source. That of a topic exchange has the messages of all its topics. */
+static enum auth_word decide_by_source(struct principal *p, enum auth_permission permission, struct parking_source source)
+{
+    struct slice client_id;
+    bool is_of_session = source.kind == PARKING_OF_QUEUE && access_find_mqtt_client(source.name, &client_id);
+    if ((source.kind == PARKING_OF_OTHERS || is_of_session) && lacks_tags(p, AUTH_TAG_ADMINISTRATOR))
+        return p->identity.may_lack_tags ? AUTH_FAILED : AUTH_NO;
+    if (source.kind == PARKING_OF_OTHERS) return authorizer(p)->may_use(p, permission, RESOURCE_QUEUE, source.name);
+    if (source.kind == PARKING_OF_QUEUE) return access_decide(p, permission, RESOURCE_QUEUE, source.name);
+    const struct exchange *x = topology_exchange(access_topology(p), access_vhost(p), source.name);
+    enum auth_word reply = access_decide(p, permission, RESOURCE_EXCHANGE, source.name);
+    if (reply != AUTH_YES || permission != AUTH_READ || (x && !slice_is(x->type, "topic"))) return reply;
+    return authorizer(p)->may_use_topic(p, AUTH_READ, source.name, slice_str("#"));
+}
+
 enum auth_word access_decide(struct principal *p, enum auth_permission permission, enum resource_kind kind,
                              struct slice name)
 {
     if (p->kind == PRINCIPAL_NODE) return AUTH_YES;
     if (kind == RESOURCE_EXCHANGE && permission == AUTH_READ && lacks_tags(p, tags_to_read(name)))
         return p->identity.may_lack_tags ? AUTH_FAILED : AUTH_NO;
-    if (kind == RESOURCE_QUEUE) name = dead_letter_queue_source(name);
+    if (kind == RESOURCE_QUEUE && parking_is_queue(name)) return decide_by_source(p, permission, parking_source_of(name));
     if (kind == RESOURCE_QUEUE && migration_holds_queue(access_topology(p), name) && !(access_tags(p) & AUTH_TAG_ADMINISTRATOR))
         return AUTH_NO;
     return authorizer(p)->may_use(p, permission, kind, name);

@@ -5,7 +5,7 @@
 #include "router/members.h"
 #include "router/policy.h"
 
-enum { DEFAULT_CHECK_AFTER_MS = 60000, DEFAULT_CHECKS = 15 };
+enum { DEFAULT_CHECK_AFTER_MS = 60000 };
 
 static const struct exchange *find_exchange(const struct principal *p, struct slice name)
 {
@@ -117,7 +117,7 @@ static struct enqueue_half hold_command(const struct principal *p, struct slice 
                                  .dead_letter_exchange = terms.dead_letter_exchange,
                                  .check_after_ms =
                                      terms.check_after_ms < 0 ? DEFAULT_CHECK_AFTER_MS : (uint64_t)terms.check_after_ms,
-                                 .checks = terms.checks < 0 ? DEFAULT_CHECKS : (uint32_t)terms.checks};
+                                 .checks = terms.checks < 0 ? HALF_CHECKS_DEFAULT : (uint32_t)terms.checks};
 }
 
 void publish_half_route(const struct principal *p, const struct publish_request *request, struct publish_plan *plan)

@@ -38,6 +38,7 @@ void forward_stop(struct host *h)
     route_progress_close(&h->forwarding.routing.progress);
     will_backends_close(h);
     forward_send_stop(h);
+    parking_watch_close(&h->forwarding.parking);
     h->forwarding = (struct forwarding){0};
 }
 
@@ -62,6 +63,7 @@ static void note_done(struct host *h)
 void forward_turn(struct host *h)
 {
     h->forwarding.urgent = false;
+    parking_watch_turn(h);
     forward_route_turn(h);
     forward_send_turn(h);
     note_done(h);
@@ -72,10 +74,11 @@ void forward_tick(struct host *h)
     struct forward_routing *r = &h->forwarding.routing;
     if (h->broker->now_ms - r->proposed_ms >= FORWARD_REPEAT_MS && list_empty(&h->waiting)) r->proposed = 0;
     forward_send_tick(h);
+    parking_watch_tick(h);
 }
 
 bool forward_rests(const struct host *h)
 {
     const struct forwarding *f = &h->forwarding;
-    return !f->urgent && !f->routing.wanted && !f->sending.lanes.count;
+    return !f->urgent && !f->routing.wanted && !f->sending.lanes.count && parking_watch_rests(h);
 }

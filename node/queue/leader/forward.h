@@ -9,6 +9,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "node/queue/leader/content_reader.h"
+#include "node/queue/leader/parking_watch.h"
 #include "router/route_limit.h"
 
 enum {
@@ -17,9 +18,10 @@ enum {
     FORWARD_REPEAT_MS = 1000,    /* a proposal or a batch without a result is repeated after this long */
 };
 
-/* The last declaration of a queue's dead-letter queue (dead_letter_queue.h). */
+/* The last declaration of a parking queue (parking.h). */
 struct forward_declared {
-    uint64_t source, at_ms;
+    uint64_t name; /* its hash */
+    uint64_t at_ms;
 };
 enum { FORWARD_DECLARED_SLOTS = 61 };
 
@@ -28,7 +30,7 @@ struct forward_routing {
     bool wanted;         /* there may be unrouted messages */
     uint64_t proposed;   /* the number of the last message whose route is proposed */
     uint64_t proposed_ms;
-    /* A message is discarded only by a topology that the meta group has confirmed after the message appeared. The
+    /* A message is discarded or parked only by a topology that the meta group has confirmed after the message appeared. The
      * refresh with this ticket covers the messages up to `ticket_covers`. */
     uint64_t ticket, ticket_covers;
     bool awaits_ticket;
@@ -51,6 +53,7 @@ struct forwarding {
     bool urgent; /* a turn would get further */
     struct forward_routing routing;
     struct forward_sending sending;
+    struct parking_watch parking;
 };
 
 /* forward.c */
@@ -68,9 +71,9 @@ uint32_t forward_bytes_max(const struct host *h);
 /* forward_route.c */
 void forward_route_turn(struct host *h);
 /* Builds the route to one lane from the details that forward_route_turn() gave it. `route` borrows from `details`. Its
- * queue must be in the topology. Returns true if the message was routed as an at-least-once dead letter. */
-bool forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group, struct slice details,
-                           struct route *route);
+ * queue must be in the topology. Returns the message's enum forward_detail. */
+uint8_t forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group, struct slice details,
+                              struct route *route);
 
 /* forward_send.c */
 void forward_send_lane_grew(struct host *h, uint64_t target, uint32_t group);

@@ -4,10 +4,10 @@
 #include "base/mem.h"
 #include "node/formats/message/properties.h"
 #include "node/queue/content/amqp10_content.h"
-#include "node/queue/leader/dead_letter_queue.h"
 #include "node/queue/leader/deaths.h"
 #include "node/queue/leader/jms_dead_letter.h"
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/parking.h"
 #include "node/queue/leader/will_permission.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/mqtt_command.h"
@@ -15,6 +15,7 @@
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/usage.h"
 #include "node/queue/port/quota.h"
+#include "router/parking.h"
 #include "router/route_limit.h"
 #include "router/route_unbound.h"
 #include "router/vhost_quota.h"
@@ -39,6 +40,8 @@ static bool compose_dead_letter(struct forward_message *m, struct host *h, struc
         m->former = false;
     }
     m->owner = settings->origin.vhost_id;
+    m->source_name = settings->origin.queue;
+    m->parks = settings->origin.parks;
     content = jms_dead_letter_prepare(b->params.topology, m->record->queue, settings, content, &m->prepared);
     return death_compose(&m->death, settings, content, m->record->code, b->io->clock_ms(b->io->self));
 }
@@ -70,11 +73,15 @@ void forward_message_open(struct forward_message *m, struct host *h, const struc
     m->death.random = hash_u64((uint64_t)h->id << 48 ^ record->number);
     if (record->annotations) content = annotate(m, content);
     m->composed = compose(m, h, content);
-    if (m->composed) return;
-    /* If its targets are decided already, it goes to them unchanged. */
-    death_close(&m->death);
-    m->death = (struct death){.at_least_once = true, .persistent = true, .ttl_ms = UINT64_MAX};
-    CHECK(content_decode(content, &m->death.content));
+    if (!m->composed) { /* If its targets are decided already, it goes to them unchanged. */
+        death_close(&m->death);
+        m->death = (struct death){.at_least_once = true, .persistent = true, .ttl_ms = UINT64_MAX};
+        CHECK(content_decode(content, &m->death.content));
+    }
+    if (record->code != PENDING_RESUMED) return;
+    struct reader names = reader_of(record->text);
+    m->death.vhost = reader_counted(&names);
+    m->source_name = reader_counted(&names);
 }
 
 void forward_message_close(struct forward_message *m)
@@ -82,6 +89,7 @@ void forward_message_close(struct forward_message *m)
     death_close(&m->death);
     buf_close(&m->annotated);
     buf_close(&m->prepared);
+    buf_close(&m->parked);
 }
 
 void forward_message_publish(struct forward_message *m, struct publish *publish)
@@ -101,6 +109,8 @@ void forward_message_publish(struct forward_message *m, struct publish *publish)
                          .priority = d->priority,
                          .ttl_ms = d->ttl_ms,
                          .marks = d->marked ? &d->marks : NULL};
+    if (m->detail) publish->flags |= ENQUEUE_WHOLE;
+    if (m->detail >= FORWARD_DETAIL_PARKED) publish->flags = (publish->flags & ~ENQUEUE_WAITS) | ENQUEUE_JUDGED;
     if (m->record->with_acks) publish->flags |= ENQUEUE_WITH_ACKS;
     if (if_full == IF_FULL_WAIT_ALWAYS) publish->flags |= ENQUEUE_WAITS_ALWAYS;
 }
@@ -134,6 +144,12 @@ static void route_to_fixed_targets(const struct topology *t, const struct effect
         add_queue(t, record->queue, route);
 }
 
+static bool belongs_to_vhost(const struct topology *t, const struct forward_message *m)
+{
+    uint64_t id;
+    return topology_exchange_id(t, m->death.vhost, slice_str(""), &id) && id == m->owner;
+}
+
 /* An exchange or vhost that was created again under the same name gets none of the old one's messages. */
 static bool owner_exists(const struct topology *t, const struct forward_message *m)
 {
@@ -143,15 +159,15 @@ static bool owner_exists(const struct topology *t, const struct forward_message 
         if (!topology_exchange_id(t, m->death.vhost, m->death.exchange, &id)) return false;
         if (id == m->owner) return true;
     }
-    return topology_exchange_id(t, m->death.vhost, slice_str(""), &id) && id == m->owner;
+    return belongs_to_vhost(t, m);
 }
 
-/* An at-least-once dead letter waits for a binding. A committed half message waits only for a missing exchange. */
+/* With an explicit at-least-once, a dead letter waits for a binding. A committed half message waits only for a missing exchange. */
 static bool waits_for_route(const struct topology *t, const struct forward_message *m)
 {
     const struct death *d = &m->death;
     enum pending_if_missing if_missing = pending_kind_of(m->record->code)->if_missing;
-    if (if_missing == IF_MISSING_BY_STRATEGY) return d->at_least_once && !m->former;
+    if (if_missing == IF_MISSING_BY_STRATEGY) return d->at_least_once && !m->former && !m->parks;
     return if_missing == IF_MISSING_AWAIT_EXCHANGE && d->exchange.size && !topology_exchange(t, d->vhost, d->exchange);
 }
 
@@ -160,9 +176,7 @@ static bool waits_for_route(const struct topology *t, const struct forward_messa
 static bool awaits_declaration(const struct host *h, const struct forward_message *m)
 {
     const struct topology *t = h->broker->params.topology;
-    uint64_t vhost_id;
-    return m->record->code == PENDING_DELAYED && queue_machine_awaits_declarations(h->queues) &&
-           topology_exchange_id(t, m->death.vhost, slice_str(""), &vhost_id) && vhost_id == m->owner &&
+    return m->record->code == PENDING_DELAYED && queue_machine_awaits_declarations(h->queues) && belongs_to_vhost(t, m) &&
            route_exchange_is_unbound(t, m->death.vhost, m->death.exchange);
 }
 
@@ -178,6 +192,26 @@ static enum forward_way found_or(const struct route *route, enum removal_reason 
 {
     *reason = otherwise;
     return route->count || route->store_count ? FORWARD_WAY_FOUND : FORWARD_WAY_NONE;
+}
+
+/* Like found_or(), but parks the message if it would be discarded only for lack of a setting. */
+static enum forward_way found_or_parked(struct forward_message *m, struct host *h, struct route *route,
+                                        enum removal_reason otherwise, enum removal_reason *reason)
+{
+    if (found_or(route, otherwise, reason) == FORWARD_WAY_FOUND) return FORWARD_WAY_FOUND;
+    if (!parking_accepts(h, m)) return FORWARD_WAY_NONE;
+    m->lacks_route = true;
+    return parking_route(m, h, otherwise == REMOVED_CYCLE ? PARKED_CYCLE : PARKED_UNROUTABLE, route);
+}
+
+/* A message that was set aside on its way to a parking queue has to be routed again, because that gives it its headers. */
+static bool keeps_fixed_targets(const struct host *h, const struct forward_message *m)
+{
+    struct reader r = reader_of(fixed_targets(m->record));
+    if (m->record->code == PENDING_MOVED || reader_left(&r) != sizeof(uint64_t)) return reader_left(&r);
+    const struct queue_record *queue = topology_queue_by_id(h->broker->params.topology, reader_le64(&r));
+    bool can_be_parked = parking_accepts(h, m) || pending_kind_of(m->record->code)->origin == PENDING_FROM_MOVE;
+    return !can_be_parked || (queue && !parking_is_queue(queue->name));
 }
 
 static enum forward_way route_to_retained(const struct topology *t, const struct forward_message *m,
@@ -267,26 +301,34 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     bool dead = pending_kind_is_dead_letter(e->code);
     enum pending_if_missing if_missing = pending_kind_of(e->code)->if_missing;
     CHECK(!route->count);
-    if (fixed_targets(e).size || (e->code == PENDING_HISTORY && e->pending.details)) {
+    if (keeps_fixed_targets(h, m) || (e->code == PENDING_HISTORY && e->pending.details)) {
         if (also_follows_bindings(t, m) && !route_by_bindings(h, m, route)) return FORWARD_WAY_UNFINISHED;
         route_to_fixed_targets(t, e, route);
         if (route->count || if_missing == IF_MISSING_DISCARD || if_missing == IF_MISSING_RETURN)
             return found_or(route, REMOVED_QUEUE_DELETED, reason);
     }
+    *reason = REMOVED_QUEUE_DELETED;
+    if (if_missing == IF_MISSING_PARK)
+        return parking_route(m, h, e->code == PENDING_OVER_LIMIT ? PARKED_DELIVERY_LIMIT : PARKED_REJECTED, route);
+    if (e->code == PENDING_RESUMED) return owner_exists(t, m) ? parking_route_resumed(m, h, route) : FORWARD_WAY_NONE;
     if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);
     if (!owner_exists(t, m) && awaits_declaration(h, m)) return FORWARD_WAY_LATER;
+    /* Nobody need have asked for the deletion of a temporary exchange, so its messages belong to the vhost. */
+    if (!owner_exists(t, m) && belongs_to_vhost(t, m)) return found_or_parked(m, h, route, REMOVED_EXCHANGE_DELETED, reason);
     if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
     if (pending_kind_of(e->code)->origin == PENDING_FROM_MQTT && will_is_revoked(h->broker, m->death.vhost, m->stored))
         return found_or(route, REMOVED_SUPERSEDED, reason);
-    if (m->death.has_own_queue) return dead_letter_queue_route(m, h, route, reason);
+    if (m->death.has_own_queue) return parking_route_jms(m, h, route, reason);
+    if (e->code == PENDING_ABANDONED && slice_is(m->death.exchange, HALF_TO_PARKING))
+        return parking_route(m, h, PARKED_ABANDONED, route);
     if (pending_kind_has(e->code, PENDING_TO_RETAINED)) return route_to_retained(t, m, route);
     if (!route_by_bindings(h, m, route)) return may_wait(m) ? FORWARD_WAY_LATER : FORWARD_WAY_UNFINISHED;
     if (route_goes_nowhere(route) && awaits_declaration(h, m)) return FORWARD_WAY_LATER;
     if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
-        return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);
+        return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or_parked(m, h, route, REMOVED_UNROUTABLE, reason);
     if (dead) leave_out_cycles(t, &m->death, route);
     if (evades_quota(h->broker, m, route) || !charge_stores(h->broker, m, route)) return FORWARD_WAY_LATER;
-    return found_or(route, REMOVED_CYCLE, reason);
+    return found_or_parked(m, h, route, REMOVED_CYCLE, reason);
 }
 
 uint32_t forward_retry_ms(const struct host *h)

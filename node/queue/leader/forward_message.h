@@ -5,6 +5,7 @@
 #ifndef WARREN_NODE_LEADER_FORWARD_MESSAGE_H
 #define WARREN_NODE_LEADER_FORWARD_MESSAGE_H
 
+#include "node/formats/message/parked.h"
 #include "node/queue/client/backend.h"
 #include "node/queue/leader/death.h"
 #include "node/queue/machine/ledger.h"
@@ -17,7 +18,12 @@ struct forward_message {
     int64_t routing_steps; /* that selectors have taken (router/route_limit.h) */
     struct buf annotated;  /* Its content, if consumers have added annotations. */
     struct buf prepared;   /* Its content, if jms_dead_letter.h has changed it. */
+    struct buf parked;     /* Its properties, if parking.h has changed them. */
     struct death death;
+    struct slice source_name; /* of the queue that a dead letter or a resumed message has left */
+    uint8_t detail;           /* enum forward_detail; routing sets it unless it is FORWARD_DETAIL_WAITS */
+    bool lacks_route;         /* It is parked for that reason, so the topology must be a confirmed one. */
+    bool parks;               /* a dead letter that is parked without waiting for a route */
     bool composed;  /* false: its headers do not parse, or the dead-letter settings of its queue are unknown */
     bool former;    /* a dead letter whose queue, or the queue's dead-letter exchange, has been removed */
     uint64_t owner; /* the ID of its vhost; for a delayed message, perhaps of its exchange */
@@ -27,11 +33,12 @@ struct forward_message {
 void forward_message_open(struct forward_message *m, struct host *h, const struct effect *record, struct slice content);
 void forward_message_close(struct forward_message *m);
 
-enum forward_way { FORWARD_WAY_FOUND, FORWARD_WAY_LATER, FORWARD_WAY_NONE, FORWARD_WAY_UNFINISHED };
+enum forward_way { FORWARD_WAY_FOUND, FORWARD_WAY_LATER, FORWARD_WAY_NONE, FORWARD_WAY_UNFINISHED, FORWARD_WAY_UNDECLARED };
 
 /* Routes the message by this shard's topology. FORWARD_WAY_FOUND: `route` has at least one target. FORWARD_WAY_LATER: it
  * has no route yet, or a limit holds it back, and it must be tried again. FORWARD_WAY_NONE: it is to be discarded for `reason`.
- * FORWARD_WAY_UNFINISHED: its selectors need another turn, and no later message may be routed before it. */
+ * FORWARD_WAY_UNFINISHED: its selectors need another turn, and no later message may be routed before it.
+ * FORWARD_WAY_UNDECLARED: it is to be parked, and must be tried again after parking_declare(). */
 enum forward_way forward_message_route(struct forward_message *m, struct host *h, struct route *route,
                                        enum removal_reason *reason);
 

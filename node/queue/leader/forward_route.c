@@ -5,6 +5,7 @@
 #include "node/queue/leader/discard.h"
 #include "node/queue/leader/forward_message.h"
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/parking.h"
 #include "node/queue/leader/will_backends.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/pending_kind.h"
@@ -12,15 +13,15 @@
 #include "router/members.h"
 #include "router/route_limit.h"
 
-enum { DETAILS_WAITS = 1 };
+enum { DECLARATION_RETRY_MS = 100 };
 enum { COSTLY_RETRY_FACTOR = 30 }; /* Each attempt for a message beyond the work limit takes all of that work again. */
 
 /* --- destinations --- */
 
-/* A queue's details are the window of the deduplicating exchange that it is behind, if any, and then one byte if the
- * message `waits` while the queue is full. A window is longer than one byte. */
+/* A queue's details are the window of the deduplicating exchange that it is behind, if any, and then the
+ * enum forward_detail, if there is one. A window is longer than one byte. */
 static void put_queue(struct buf *destinations, const struct route *route, const struct route_target *target,
-                      bool waits)
+                      uint8_t detail)
 {
     struct buf details = {0};
     if (target->windowed) {
@@ -28,7 +29,7 @@ static void put_queue(struct buf *destinations, const struct route *route, const
         buf_put_varint(&details, route->window.size);
         buf_put_varint(&details, route->window.ttl_ms);
     }
-    if (waits) buf_put_u8(&details, DETAILS_WAITS);
+    if (detail) buf_put_u8(&details, detail);
     forward_destination_put(destinations,
                             &(struct forward_destination){target->queue, target->group, buf_slice(&details)});
     buf_close(&details);
@@ -61,14 +62,15 @@ static void put_destinations(struct buf *destinations, const struct host *h, con
                              struct route *route)
 {
     bool waits = pending_kind_of(m->record->code)->if_full == IF_FULL_BY_STRATEGY && m->death.at_least_once;
+    uint8_t detail = !m->detail && waits ? FORWARD_DETAIL_WAITS : m->detail;
     if (route->count > 1) qsort(route->targets, route->count, sizeof *route->targets, by_queue);
-    for (size_t i = 0; i < route->count; i++) put_queue(destinations, route, &route->targets[i], waits);
+    for (size_t i = 0; i < route->count; i++) put_queue(destinations, route, &route->targets[i], detail);
     for (uint32_t group = 1; route->store_count && group < h->broker->params.group_count; group++)
         put_exchanges(destinations, route, group);
 }
 
-bool forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group, struct slice details,
-                           struct route *route)
+uint8_t forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group, struct slice details,
+                              struct route *route)
 {
     struct reader r = reader_of(details);
     struct enqueue_store store;
@@ -82,7 +84,7 @@ bool forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group
                                                                        .exchange = store.exchange,
                                                                        .owner = store.owner};
         }
-        return false;
+        return FORWARD_DETAIL_NONE;
     }
     const struct queue_record *queue = topology_queue_by_id(h->broker->params.topology, target);
     CHECK(queue);
@@ -93,13 +95,13 @@ bool forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group
         route->window.size = reader_varint(&r);
         route->window.ttl_ms = reader_varint(&r);
     }
-    return reader_left(&r) && reader_u8(&r) == DETAILS_WAITS;
+    return reader_left(&r) ? reader_u8(&r) : FORWARD_DETAIL_NONE;
 }
 
 /* --- decisions --- */
 
 /* The binding that a message needs may have been made a moment before the message appeared, through another node. */
-static bool may_discard(struct host *h, uint64_t number, uint64_t newest)
+static bool topology_is_confirmed(struct host *h, uint64_t number, uint64_t newest)
 {
     struct forward_routing *r = &h->forwarding.routing;
     if (number > r->ticket_covers) {
@@ -131,13 +133,17 @@ static bool decide(struct host *h, const struct effect *record, struct slice con
     enum forward_way way = forward_message_route(&message, h, &route, &reason);
     /* Nobody can answer a status check now, and their copies would keep the alarm on. An undelivered check is repeated. */
     if (record->code == PENDING_STATUS_CHECK && disk_credit_has_alarm(h->broker)) way = FORWARD_WAY_NONE;
+    bool needs_proof = way == FORWARD_WAY_NONE || (message.lacks_route && way != FORWARD_WAY_LATER);
+    bool decided = needs_proof ? topology_is_confirmed(h, record->number, newest) : way != FORWARD_WAY_UNFINISHED;
+    bool is_declared = decided && way == FORWARD_WAY_UNDECLARED && parking_declare(&message, h);
+    if (way == FORWARD_WAY_UNDECLARED) way = FORWARD_WAY_LATER;
     if (way == FORWARD_WAY_FOUND) put_destinations(&destinations, h, &message, &route);
     c.verdict = way == FORWARD_WAY_FOUND ? VERDICT_SEND : way == FORWARD_WAY_LATER ? VERDICT_RETRY : VERDICT_DISCARD;
     c.value = way == FORWARD_WAY_LATER ? forward_retry_ms(h) : way == FORWARD_WAY_NONE ? reason : 0;
     if (way == FORWARD_WAY_LATER && message.routing_steps > ROUTE_SELECTOR_STEPS_MAX) c.value *= COSTLY_RETRY_FACTOR;
+    if (is_declared) c.value = DECLARATION_RETRY_MS;
     *steps += message.routing_steps;
     c.destinations = buf_slice(&destinations);
-    bool decided = way == FORWARD_WAY_NONE ? may_discard(h, record->number, newest) : way != FORWARD_WAY_UNFINISHED;
     if (decided) command_route_encode(host_system_writer(h), &c);
     if (record->code == PENDING_STATUS_CHECK && reason == REMOVED_EXCHANGE_DELETED) look_for_late_half_messages(h);
     buf_close(&destinations);

@@ -12,6 +12,7 @@
 #include "node/queue/leader/forward_message.h"
 #include "node/queue/leader/forward_quota.h"
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/parking.h"
 #include "node/queue/machine/outbox.h"
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/target_state.h"
@@ -296,9 +297,10 @@ static void add_message(struct host *h, const struct sending_lane *lane, const s
     struct publish publish;
     struct route route = {0};
     forward_message_open(&message, h, record, content);
+    uint8_t detail = forward_route_of_lane(h, lane->target, lane->group, details, &route);
+    parking_compose(&message, h, detail, topology_queue_by_id(h->broker->params.topology, lane->target));
     forward_message_publish(&message, &publish);
     if (!publish.marks && (lane->target & FORWARD_TO_EXCHANGES)) publish.marks = &message.death.marks;
-    if (forward_route_of_lane(h, lane->target, lane->group, details, &route)) publish.flags |= ENQUEUE_WHOLE;
     if (pending_kind_has(record->code, PENDING_WANTS_REPORT)) publish.flags |= ENQUEUE_REPORT_DELIVERY;
     batch->number = record->number;
     unsigned shares = publish_shares(&route, &publish, false, add_share, batch);

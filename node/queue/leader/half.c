@@ -9,7 +9,8 @@ static const char *const outcomes[] = {[HALF_OPEN] = "open",
                                        [HALF_COMMITTED] = "committed",
                                        [HALF_ROLLED_BACK] = "rolled-back",
                                        [HALF_GIVEN_UP] = "given-up",
-                                       [HALF_UNKNOWN] = "unknown"};
+                                       [HALF_UNKNOWN] = "unknown",
+                                       [HALF_PARKED] = "parked"};
 
 static bool is_ours(struct slice key)
 {
@@ -40,7 +41,7 @@ static void compose_message(struct death *d, const struct content *original, con
     if (given_up) put_id(headers, "x-half-given-up", p->headers);
     amqp_properties_replace_headers(&d->properties, original->properties, buf_slice(headers), 0);
     d->content = *original;
-    if (given_up) d->content.exchange = d->exchange;
+    if (given_up && !slice_is(d->exchange, HALF_TO_PARKING)) d->content.exchange = d->exchange;
     d->uses_cc = true;
     d->persistent = p->delivery_mode == AMQP_DELIVERY_PERSISTENT;
     d->priority = p->priority;
@@ -78,7 +79,7 @@ static void compose_question(struct death *d, const struct content *original, co
 static void compose_outcome(struct death *d, const struct amqp_properties *p, struct buf *headers, uint64_t value)
 {
     put_id(headers, "x-half-id", p->headers);
-    if (value >= HALF_OPEN && value <= HALF_UNKNOWN)
+    if (value >= HALF_OPEN && value <= HALF_PARKED)
         amqp_table_put_string(headers, "x-half-outcome", slice_str(outcomes[value]));
     compose_note(d, p, headers, p->reply_to, (struct slice){0});
     d->ttl_ms = UINT64_MAX;

@@ -1,28 +1,59 @@
 #include "node/queue/leader/move.h"
 
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/parking.h"
 #include "node/queue/machine/outage.h"
 #include "node/queue/machine/outbox.h"
 #include "router/custody.h"
 
 enum {
-    MOVE_PENDING_MAX = 2048, /* messages on their way out of a queue; more wait in it */
     MOVE_ARRIVAL_MS = 1000,  /* how long the end of a move waits for a full or slow target */
     ANNOUNCE_AGAIN_MS = 1000,
 };
+
+static bool has_destination(struct host *h, const struct mover *mover, struct slice content)
+{
+    struct death d = {.vhost = mover->proposed.vhost};
+    struct route route = {0};
+    bool is_found = death_compose_moved(&d, content) &&
+                    parking_find_destination(h->broker->params.topology, mover->proposed.name, &d, &route);
+    route_close(&route);
+    death_close(&d);
+    return is_found;
+}
+
+/* The names are valid only until the topology changes. Returns false if the queue is deleted. */
+static bool name_parking_queue(struct topology *t, struct mover *mover)
+{
+    const struct queue_record *queue = topology_queue_by_id(t, mover->queue);
+    if (!queue) return false;
+    mover->proposed.vhost = queue->vhost;
+    mover->proposed.name = queue->name;
+    mover->proposed.vhost_id = topology_vhost_id(t, queue->vhost);
+    return true;
+}
+
+static uint64_t count_waiting(const struct host *h, const struct mover *mover, const struct queue_stat *source)
+{
+    if (!mover->target) return source->dead_letters_pending;
+    return queue_machine_backlog_to(h->queues, mover->target, false, MOVE_PENDING_MAX);
+}
 
 /* Returns false while its content is being read, or while it may have expired. A move would restart its TTL. */
 static bool judge(struct host *h, struct mover *mover, const struct waiting_message *w, bool *wanted)
 {
     *wanted = true;
     if (queue_machine_doubts_page(h->queues, mover->queue, w->place)) return false;
-    if (!mover->wants) return true;
+    if (!mover->wants && mover->target) return true;
     struct part content = w->content.blob ? w->content : store_cached(h->store, w->location);
     if (!content.blob) {
         store_prefetch(h->store, w->location);
         return false;
     }
-    *wanted = mover->wants(mover->arg, part_slice(content));
+    *wanted = !mover->wants || mover->wants(mover->arg, part_slice(content));
+    if (!*wanted || mover->target) return true;
+    *wanted = has_destination(h, mover, part_slice(content));
+    mover->without_destination += !*wanted;
     return true;
 }
 
@@ -42,9 +73,7 @@ static bool count_moved(struct host *h, struct mover *mover)
 static bool awaits_arrival(struct host *h, struct mover *mover, const struct queue_stat *source)
 {
     if (!mover->arrival_deadline_ms) mover->arrival_deadline_ms = h->broker->now_ms + MOVE_ARRIVAL_MS;
-    if (source->dead_letters_pending)
-        mover->waiting = queue_machine_backlog_to(h->queues, mover->target, false, MOVE_PENDING_MAX);
-    else mover->waiting = 0;
+    mover->waiting = source->dead_letters_pending ? count_waiting(h, mover, source) : 0;
     return mover->waiting && h->broker->now_ms < mover->arrival_deadline_ms;
 }
 
@@ -84,7 +113,8 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     if (mover->place == MOVE_PLACE_END) return awaits_arrival(h, mover, &stat) ? MOVER_WAITS : MOVER_DONE;
     if (mover->stops) return MOVER_DONE;
     if (!broker_announce_forwarding(b, mover->group, &mover->announce_ms)) return MOVER_WAITS;
-    mover->waiting = queue_machine_backlog_to(h->queues, mover->target, false, MOVE_PENDING_MAX);
+    if (!mover->target && !name_parking_queue(b->params.topology, mover)) return MOVER_STRANGE;
+    mover->waiting = count_waiting(h, mover, &stat);
     if (mover->waiting >= MOVE_PENDING_MAX) return MOVER_WAITS;
     uint64_t next = mover->place;
     size_t count = queue_machine_waiting(h->queues, mover->queue, &next, messages, MOVE_PLACES_MAX), looked = 0;

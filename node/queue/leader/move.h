@@ -9,9 +9,11 @@
 
 struct broker;
 
+enum { MOVE_PENDING_MAX = 2048 }; /* messages on their way out of a queue; more wait in it */
+
 struct mover {
     uint32_t group;
-    uint64_t queue, target;
+    uint64_t queue, target; /* Without a target, `queue` is a parking queue, and what has a destination is sent on. */
     bool (*wants)(void *arg, struct slice content); /* an encoded content; NULL: all are wanted */
     void *arg;
     uint64_t place;               /* goes on from here: 0 at first, MOVE_PLACE_END: all were looked at */
@@ -19,6 +21,7 @@ struct mover {
     uint64_t tail;                /* the end of the current priority when the move reached it; 0: not yet set */
     bool stops;                   /* no more after those that are proposed */
     uint64_t looked, moved;       /* counted so far */
+    uint64_t without_destination; /* parked messages that were wanted, but have to stay */
     uint64_t waiting;             /* messages that the target has yet to accept */
     uint64_t arrival_deadline_ms; /* until then the last messages are awaited at the target; 0: not yet set */
     uint64_t announce_ms;         /* for broker_announce_forwarding() */

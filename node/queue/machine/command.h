@@ -137,8 +137,10 @@ enum {
 
 /* A half message, or how its transaction ended; `store_count` is 1, of ENQUEUE_STORE_HALF. From level 3 on. */
 enum half_verb { HALF_KEEP = 1, HALF_COMMIT, HALF_ROLLBACK, HALF_WAIT };
-enum half_outcome { HALF_OPEN = 1, HALF_COMMITTED, HALF_ROLLED_BACK, HALF_GIVEN_UP, HALF_UNKNOWN };
-enum { HALF_CHECKS_MAX = 1000 };
+enum half_outcome { HALF_OPEN = 1, HALF_COMMITTED, HALF_ROLLED_BACK, HALF_GIVEN_UP, HALF_UNKNOWN, HALF_PARKED };
+enum { HALF_CHECKS_DEFAULT = 15, HALF_CHECKS_MAX = 1000 };
+/* An abandoned message is parked if it has this in place of a dead-letter exchange. No exchange can have the name. */
+#define HALF_TO_PARKING "amq.dlq."
 struct enqueue_half {
     uint8_t verb; /* 0: none of all this */
     bool tell;    /* an answer whose sender wants a message with the outcome */

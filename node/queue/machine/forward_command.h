@@ -29,10 +29,18 @@ struct command_route {
     struct slice destinations; /* VERDICT_SEND: at least one */
 };
 
+/* The last byte of the details of a queue. The last two need feature level 16, and are the only byte. */
+enum forward_detail {
+    FORWARD_DETAIL_NONE,
+    FORWARD_DETAIL_WAITS,      /* The message was routed as an at-least-once dead letter. */
+    FORWARD_DETAIL_RETURNED,   /* It could not be sent on, and returns to its parking queue unchanged. */
+    FORWARD_DETAIL_PARKED = 16 /* Plus an enum parked_reason. The target is the parking queue of its source. */
+};
+
 struct forward_destination {
     uint64_t target;
     uint32_t group;
-    struct slice details; /* what the sender needs besides the target; the machine does not look into it */
+    struct slice details; /* what the sender needs besides the target; the machine reads only FORWARD_DETAIL_PARKED */
 };
 
 void command_route_encode(struct chunk_writer *w, const struct command_route *c);

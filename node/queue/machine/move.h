@@ -33,6 +33,9 @@ struct command_move {
     uint64_t queue, target;
     uint32_t count;
     uint64_t places[MOVE_PLACES_MAX];
+    /* From level 16 on, a `target` of 0 sends parked messages on. They need these names after their queue is deleted. */
+    struct slice vhost, name;
+    uint64_t vhost_id;
 };
 void command_move_encode(struct chunk_writer *w, const struct command_move *c);
 

@@ -28,6 +28,10 @@ enum {
     PENDING_MQTT_REFUSED = 16,  /* It was refused for the sake of some queues, and goes to the others. */
     PENDING_MQTT_TARGETED = 17, /* It keeps the queues that it had at its publish. */
     PENDING_CONTROL = 18,       /* the outcome of a transaction, or a check of it; it is only ever in a control lane */
+    /* These go to the parking queue of their source (queues/parking.h), from feature level 16 on. The names are empty. */
+    PENDING_OVER_LIMIT = 19,  /* It has exceeded a delivery limit that nobody has set. */
+    PENDING_TURNED_DOWN = 20, /* Its consumer could not pass it on. */
+    PENDING_RESUMED = 21,     /* It is sent on from the parking queue whose name it has in place of an exchange's. */
     PENDING_KINDS
 };
 
@@ -56,6 +60,7 @@ enum pending_if_missing {
     IF_MISSING_RETURN,         /* It returns to its source queue, if it has one. */
     IF_MISSING_AWAIT_EXCHANGE, /* It waits while its exchange does not exist. */
     IF_MISSING_BY_STRATEGY,    /* It waits for a binding if its source queue dead-letters at least once. */
+    IF_MISSING_PARK,           /* Its only target is the parking queue of its source queue. */
 };
 
 enum pending_trait {
@@ -66,6 +71,7 @@ enum pending_trait {
     PENDING_WANTS_REPORT = 16,  /* Its source is told when a consumer receives it. */
     PENDING_SKIPS_LONG = 32,    /* It joins no lane that has FORWARD_LONG_LANE messages. */
     PENDING_TO_RETAINED = 64,   /* It goes to the group of the retained messages instead of its exchange. */
+    PENDING_IS_PARKED = 128,    /* From feature level 16 on, it is parked instead of discarded if it has no route. */
 };
 
 struct pending_kind {
@@ -74,6 +80,9 @@ struct pending_kind {
     enum pending_if_missing if_missing;
     unsigned traits;
 };
+
+/* The kinds that keep their source queue from being deleted as empty, with a bit for each. */
+#define PENDING_KEEP_SOURCE (1U << PENDING_MOVED | 1U << PENDING_OVER_LIMIT | 1U << PENDING_TURNED_DOWN)
 
 /* Returns the row of a kind, which must be below PENDING_KINDS. */
 const struct pending_kind *pending_kind_of(uint8_t kind);

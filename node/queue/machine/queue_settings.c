@@ -22,6 +22,8 @@ enum {
     MORE_TRACE = 64,  /* from level 10 on */
     MORE_RULES = 128, /* from level 13 on */
 };
+/* These need level 16. */
+enum { OVERFLOW_BYTE_PARKS = 128, STRATEGY_AT_LEAST_ONCE = 1, STRATEGY_PARKS = 2 };
 enum { RULES_CLEANUP = 128 /* a stream's segment age and compaction follow the rules; from level 14 on */ };
 _Static_assert(!(QUEUE_RULES & RULES_CLEANUP), "they share a byte");
 
@@ -177,7 +179,7 @@ void queue_settings_encode(struct buf *b, const struct queue_settings *s)
         (has_control(s) ? SETTING_CONTROL : 0);
     buf_put_u8(b, flags);
     buf_put_u8(b, s->max_priority);
-    buf_put_u8(b, s->overflow);
+    buf_put_u8(b, s->overflow | (s->parks_at_delivery_limit ? OVERFLOW_BYTE_PARKS : 0));
     buf_put_u8(b, s->delayed_retry);
     buf_put_le64(b, (uint64_t)s->message_ttl_ms);
     buf_put_le64(b, (uint64_t)s->expires_ms);
@@ -206,7 +208,7 @@ void queue_settings_encode(struct buf *b, const struct queue_settings *s)
         buf_put_short(b, s->origin.vhost);
         buf_put_short(b, s->origin.queue);
         buf_put_varint(b, s->origin.vhost_id);
-        buf_put_u8(b, s->origin.at_least_once);
+        buf_put_u8(b, (s->origin.at_least_once ? STRATEGY_AT_LEAST_ONCE : 0) | (s->origin.parks ? STRATEGY_PARKS : 0));
     }
     if (s->trace.key.size) encode_trace(b, &s->trace);
     if (more_of(s) & MORE_RULES) buf_put_u8(b, s->rules | (has_cleanup(s) ? RULES_CLEANUP : 0));
@@ -219,7 +221,9 @@ static void decode_origin(struct reader *r, struct queue_settings *s)
     s->origin.vhost = reader_bytes(r, reader_u8(r));
     s->origin.queue = reader_bytes(r, reader_u8(r));
     s->origin.vhost_id = reader_varint(r);
-    s->origin.at_least_once = reader_u8(r);
+    uint8_t strategy = reader_u8(r);
+    s->origin.at_least_once = strategy;
+    s->origin.parks = strategy & STRATEGY_PARKS;
     if (!s->origin.queue.data || !s->has_dead_letter_exchange) reader_fail(r);
 }
 
@@ -258,6 +262,8 @@ bool queue_settings_decode(struct reader *r, struct queue_settings *s)
     s->has_dead_letter_exchange = flags & SETTING_DEAD_LETTER_EXCHANGE;
     s->max_priority = reader_u8(r);
     s->overflow = reader_u8(r);
+    s->parks_at_delivery_limit = s->overflow & OVERFLOW_BYTE_PARKS;
+    s->overflow &= ~OVERFLOW_BYTE_PARKS;
     s->delayed_retry = reader_u8(r);
     s->message_ttl_ms = (int64_t)reader_le64(r);
     s->expires_ms = (int64_t)reader_le64(r);

@@ -60,7 +60,8 @@ static int export_forwarded(struct exporter *e, const struct walked_record *reco
     if (has_target_queues(e->backup->topology, record)) {
         for (struct reader r = reader_of(record->targets); !code && reader_left(&r);)
             code = forward_to_queue(e, reader_le64(&r), content, err);
-    } else if (record->reason == PENDING_MOVED || (record->reason < PENDING_DELAYED && !is_composed)) {
+    } else if (pending_kind_of(record->reason)->origin == PENDING_FROM_MOVE ||
+               (record->reason < PENDING_DELAYED && !is_composed)) {
         code = forward_to_queue(e, record->source, content, err); /* It has no way on, so it returns. */
     } else if ((record->reason != PENDING_HISTORY && record->reason != PENDING_MQTT_COPY) || !record->targets.size) {
         json_t *line = is_composed ? export_line_to_exchange("forwarded", death.vhost, death.exchange)

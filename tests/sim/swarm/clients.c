@@ -6,6 +6,7 @@
 #include "tests/sim/swarm/discards.h"
 #include "tests/sim/swarm/handovers.h"
 #include "tests/sim/swarm/jms.h"
+#include "tests/sim/swarm/parking.h"
 #include "tests/sim/swarm/temporary.h"
 #include "tests/sim/swarm/transfers.h"
 #include "tests/sim/swarm/wide.h"
@@ -18,6 +19,7 @@ void clients_create(struct swarm *s)
         s->movers[v] = mover_create(s, v);
     }
     s->inspector = inspector_create(s);
+    s->parking = parking_client_create(s);
     s->discards = discards_create(s);
     for (unsigned p = 0; p < plan->publishers; p++) s->publishers[p] = publisher_create(s, p);
     for (unsigned q = 0; q < plan->queue_count; q++)
@@ -39,6 +41,7 @@ void clients_stop(struct swarm *s)
         for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_destroy(s->consumers[q][c]);
     for (unsigned v = 0; v < plan->vhosts; v++) mover_destroy(s->movers[v]);
     inspector_destroy(s->inspector);
+    parking_client_destroy(s->parking);
     discards_destroy(s->discards);
     temporary_destroy(s->exclusive);
     temporary_destroy(s->non_durable);
@@ -66,6 +69,7 @@ void clients_tick(struct swarm *s)
     }
     sim_handovers_tick(s, publisher_race_move);
     inspector_tick(s->inspector);
+    parking_client_tick(s->parking);
     discards_tick(s->discards);
     for (unsigned p = 0; p < plan->publishers; p++) publisher_tick(s->publishers[p]);
     for (unsigned q = 0; q < plan->queue_count; q++)

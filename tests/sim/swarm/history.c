@@ -170,6 +170,12 @@ struct settings history_effective(const struct history *h, const struct event *p
     };
 }
 
+bool history_has_default_limit(const struct history *h, const struct event *policy)
+{
+    const struct queue_plan *queue = &h->plan->queues[policy->subject];
+    return queue->rabbitmq_defaults && queue->arguments.delivery_limit == NONE && policy->policy.delivery_limit == NONE;
+}
+
 /* --- health --- */
 
 uint64_t history_settled_ms(const struct history *h, uint64_t at_ms)

@@ -78,6 +78,9 @@ struct delivery {
 
 enum half_intent { NOT_HALF, WILL_COMMIT, WILL_ROLL_BACK, WILL_STAY_SILENT };
 
+enum { PARKED_BY_EXCHANGE = 1 << PLAN_QUEUES_MAX };
+enum { DEFAULT_CHECKS = 15 }; /* of a half message; its publisher then sets none */
+
 struct message {
     uint32_t id;
     enum exchange_kind exchange;
@@ -95,6 +98,7 @@ struct message {
     unsigned attempts, connection;  /* of the last attempt */
     uint64_t sent_ms, confirmed_ms; /* first attempt; NEVER without a confirm */
     bool returned, nacked;
+    unsigned parked_in; /* at the end: one bit for each queue in whose parking queue it was, and PARKED_BY_EXCHANGE */
 
     struct {
         enum half_intent intent;
@@ -130,6 +134,8 @@ struct history {
     struct healthy_period *periods;
     size_t period_count, period_capacity;
     bool healthy;
+    uint64_t unparked_from_ms;  /* when an operator first sent parked messages on, or NEVER */
+    uint64_t discards_until_ms; /* the last time before an upgrade brought parking, or 0 */
     bool read_at_end[PLAN_QUEUES_MAX]; /* the stream or replay log was read from its first message after the run */
 };
 
@@ -169,6 +175,9 @@ uint64_t history_sent_after_ms(const struct history *h, uint64_t at_ms);
 
 /* The queue's arguments combined with a policy, by the rules of the manual. */
 struct settings history_effective(const struct history *h, const struct event *policy);
+
+/* Whether the queue's delivery limit under that policy is one that nobody has set. */
+bool history_has_default_limit(const struct history *h, const struct event *policy);
 
 void history_print_message(const struct message *message, FILE *out);
 /* Prints the message's publishes and deliveries, and the events that may concern it. `message` may be NULL. */

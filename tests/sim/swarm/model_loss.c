@@ -3,7 +3,10 @@
  * A confirm proves that a message was in a queue, and so does every delivery. From each such place the model searches for
  * a legitimate continuation: steps that the settings and requests of that time allow (expiry, dead-lettering, a move and
  * so on), leading to a client that received the message or to an exit that a client asked for. All queues are drained
- * before the model runs, so a message without such a continuation is lost. */
+ * before the model runs, so a message without such a continuation is lost.
+ *
+ * Every exit is a request: a settlement, a purge, a deletion, or a setting in an argument, a policy or a header. A default
+ * is none. What a default takes out of its way must be found in the parking queue of its source (parking.h), or go on. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -28,10 +31,10 @@ struct place {
 /* How an exchange is given a message. */
 enum handover {
     PUBLISHED,     /* by a client, with a confirm */
-    RELEASED,      /* after a delay or a commit: a full queue is retried, but a missing route drops the message */
-    AT_MOST_ONCE,  /* as a dead letter */
+    RELEASED,      /* after a delay or a commit: it waits for a full queue, and is parked without a route */
+    AT_MOST_ONCE,  /* as a dead letter with that strategy */
     AT_LEAST_ONCE, /* as a dead letter that waits for a route and for room */
-    ORPHANED,      /* the same, but its queue may have been deleted, and then it does not wait for a route */
+    PARKING,       /* as a dead letter that waits for room, and is parked without a route */
 };
 
 struct search {
@@ -93,6 +96,25 @@ static unsigned most_returns(const struct history *h, struct place place)
     return returns;
 }
 
+/* Whether the message may have met the defaults of a version without parking, at `from_ms` or later. */
+static bool may_precede_parking(const struct history *h, uint64_t from_ms)
+{
+    return h->discards_until_ms && from_ms <= history_settled_ms(h, h->discards_until_ms);
+}
+
+/* `sources` has bits as in `message.parked_in`. A parking queue can be in any Raft group. */
+static bool stays_parked(const struct search *s, unsigned sources, uint64_t from_ms)
+{
+    return (s->message->parked_in & sources) || any_group_may_be_lost(s, from_ms);
+}
+
+static bool may_be_deleted_with_exchange(const struct search *s, enum exchange_kind exchange, uint64_t from_ms)
+{
+    FOR_EVENTS(e, s->h, EVENT_EXCHANGE_MISSING, s->vhost, from_ms, NEVER)
+        if (exchange == X_DELAYED && e->object == exchange) return true;
+    return false;
+}
+
 /* --- deduplication --- */
 
 static bool was_consumed_before(const struct history *h, const struct message *earlier, const struct message *m)
@@ -149,20 +171,37 @@ static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum 
 {
     unsigned targets = selectors_route(s->h->plan, exchange, place.key, s->message);
     bool one_target = !(targets & (targets - 1));
-    bool needs_route = one_target && (how == AT_LEAST_ONCE || (how == PUBLISHED && s->message->mandatory));
+    bool parks = !may_precede_parking(s->h, place.at_ms);
+    bool keeps_unrouted = how == AT_LEAST_ONCE || (parks && (how == PARKING || how == RELEASED));
+    bool needs_route = one_target && (keeps_unrouted || (how == PUBLISHED && s->message->mandatory));
     bool delayed = (exchange == X_DELAYED || how == RELEASED) && s->message->delay_ms != NONE;
     if (delayed && any_group_may_be_lost(s, place.at_ms)) return true;
     if (delayed) until_ms = NEVER;
-    if (delayed || (exchange == X_HISTORY && how != AT_LEAST_ONCE)) needs_route = false;
+    unsigned source = PARKED_BY_EXCHANGE | (exchange == X_DEFAULT ? 1u << place.key : 0);
+    if ((delayed || how == RELEASED) && stays_parked(s, source, place.at_ms)) return true;
+    if (delayed) needs_route = one_target && parks && !may_be_deleted_with_exchange(s, exchange, place.at_ms);
+    if (exchange == X_HISTORY && how != AT_LEAST_ONCE) needs_route = false;
     for (place.queue = 0; place.queue < s->h->plan->queue_count; place.queue++) {
         if (!(targets >> place.queue & 1)) continue;
         if (!needs_route && may_lack_route(s, exchange, place.queue, place.at_ms, until_ms)) continue;
-        if (how == AT_MOST_ONCE && may_refuse(s->h, place.queue, place.at_ms, until_ms)) continue;
-        if (how >= AT_MOST_ONCE && place.died_in >> place.queue & 1) continue; /* a cycle without a rejection */
+        bool discards = how == AT_MOST_ONCE || (how == PARKING && !parks);
+        if (discards && may_refuse(s->h, place.queue, place.at_ms, until_ms)) continue;
+        if (how >= AT_MOST_ONCE && place.died_in >> place.queue & 1) { /* a cycle without a rejection */
+            if (how == AT_MOST_ONCE || !parks || !one_target || exchange == X_HISTORY) continue;
+            place.died_in = 0; /* It is parked, and sending it on begins a new path. */
+        }
         if (leaves_queue(s, place) || (delayed && delayed_message_overflows(s, place))) continue;
         if (how > RELEASED || !may_be_duplicate(s, exchange, place.queue, until_ms)) return false;
     }
     return true;
+}
+
+/* An at-least-once dead letter waits for a route only while its queue exists. */
+static enum handover strategy_of(const struct queue_plan *source, const struct settings *settings, bool may_be_orphaned)
+{
+    if (settings->at_least_once == NONE) return source->auto_delete ? AT_MOST_ONCE : PARKING;
+    if (!settings->at_least_once) return AT_MOST_ONCE;
+    return may_be_orphaned ? PARKING : AT_LEAST_ONCE;
 }
 
 /* The message leaves its queue as a dead letter between `place.at_ms` and `until_ms`. It may be routed later, and then
@@ -184,9 +223,10 @@ static bool is_dead_lettered(struct search *s, struct place place, bool rejected
         if (settings.dead_letter_exchange == NONE && e->from_ms <= until_ms) return true;
         if (settings.dead_letter_exchange == NONE) continue;
         if (settings.dead_letter_key != NONE) next.key = (unsigned)settings.dead_letter_key;
-        if (settings.at_least_once != NONE) until_ms = NEVER; /* it may wait, and meet later settings */
+        if (may_precede_parking(s->h, place.at_ms) && settings.at_least_once == 1) until_ms = NEVER;
         next.at_ms = later(place.at_ms, e->from_ms);
-        enum handover how = settings.at_least_once == NONE ? AT_MOST_ONCE : orphaned ? ORPHANED : AT_LEAST_ONCE;
+        enum handover how = strategy_of(&s->h->plan->queues[source], &settings, orphaned);
+        if (how != AT_MOST_ONCE && stays_parked(s, 1u << source, place.at_ms)) return true;
         if (passes_exchange(s, (enum exchange_kind)settings.dead_letter_exchange, how, next, NEVER)) return true;
     }
     return false;
@@ -218,6 +258,11 @@ static bool exceeds_limit(struct search *s, struct place place)
         struct settings settings = history_effective(s->h, e);
         bool dropped = model_has_length_limit(&settings) && settings.overflow == DROP_HEAD;
         bool returned = settings.delivery_limit != NONE && most_returns(s->h, place) > settings.delivery_limit;
+        if (returned && history_has_default_limit(s->h, e) && settings.dead_letter_exchange == NONE &&
+            !s->h->plan->queues[place.queue].auto_delete && !may_precede_parking(s->h, place.at_ms)) {
+            if (stays_parked(s, 1u << place.queue, place.at_ms)) return true;
+            returned = false; /* Sending it on returns it to this queue. */
+        }
         if ((dropped || returned) && dies_at(s, place, later(place.at_ms, e->from_ms))) return true;
     }
     return false;
@@ -394,7 +439,7 @@ static bool copy_is_accounted_for(const struct search *original, const struct me
 static bool is_promised(const struct message *m)
 {
     if (m->confirmed_ms == NEVER || m->returned) return false;
-    if (m->half.intent == WILL_STAY_SILENT) return m->half.dead_letter_exchange != NONE;
+    if (m->half.intent == WILL_STAY_SILENT) return m->half.dead_letter_exchange != NONE || m->half.checks == DEFAULT_CHECKS;
     return m->half.intent == NOT_HALF || (m->half.intent == WILL_COMMIT && m->half.acked_ms != NEVER);
 }
 
@@ -404,6 +449,9 @@ static bool explain_publish(struct search *s)
     struct place place = place_of_publish(m);
     s->tried_count = 0;
     if (m->half.intent != NOT_HALF && any_group_may_be_lost(s, m->sent_ms)) return true;
+    if (m->half.intent == WILL_STAY_SILENT && m->half.dead_letter_exchange == NONE)
+        return may_precede_parking(s->h, m->sent_ms) || passes_exchange(s, m->exchange, RELEASED, place, NEVER);
+    if (m->half.intent == WILL_STAY_SILENT && m->exchange == X_DEFAULT && stays_parked(s, 1u << m->key, m->sent_ms)) return true;
     if (m->half.intent == WILL_STAY_SILENT)
         return passes_exchange(s, (enum exchange_kind)m->half.dead_letter_exchange, RELEASED, place, NEVER);
     if (m->half.intent == WILL_COMMIT) place.at_ms = m->half.sent_ms;

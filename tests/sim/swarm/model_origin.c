@@ -100,6 +100,9 @@ static void find_reach(struct reach *r)
     uint64_t abandoned_ms = m->half.dead_letter_exchange != NONE ? abandoned_from_ms(r->h, m) : NEVER;
     if (abandoned_ms != NEVER)
         reach_exchange(r, (enum exchange_kind)m->half.dead_letter_exchange, 1u << m->key, abandoned_ms);
+    bool is_parked = m->half.checks == DEFAULT_CHECKS && m->half.dead_letter_exchange == NONE;
+    if (is_parked && r->h->unparked_from_ms != NEVER)
+        reach_exchange(r, m->exchange, 1u << m->key, later(abandoned_from_ms(r->h, m), r->h->unparked_from_ms));
     while (r->changed) {
         r->changed = false;
         for (unsigned queue = 0; queue < r->h->plan->queue_count; queue++)

@@ -5,7 +5,9 @@
 #include "node/queue/inspect/batch.h"
 #include "node/queue/inspect/trace_lookup.h"
 #include "node/queue/leader/leader.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/trace.h"
+#include "router/parking.h"
 #include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/swarm.h"
@@ -45,6 +47,7 @@ static void list_traces(struct comparison *c, uint32_t group)
     const struct trace *t;
     for (size_t at = 0; b && (t = queue_machine_next_trace(broker_queues(b, group), &at));) {
         unsigned queue = 0;
+        if (parking_is_queue(t->settings.trace.queue)) continue; /* The history has no deliveries from it. */
         while (!slice_is(t->settings.trace.queue, plan_queue_name(queue))) queue++;
         c->traces = mem_grow(c->traces, &c->trace_capacity, c->trace_count + 1, sizeof *c->traces);
         c->traces[c->trace_count++] = (struct read_trace){queue, {group, {.queue = t->queue}}};
@@ -179,7 +182,7 @@ static const char *find_invented(const struct comparison *c, const struct messag
         const struct traced_event *e = &c->events[i];
         bool is_purged = e->event == TRACE_DELETED || (e->event == TRACE_REMOVED && e->detail == REMOVED_PURGED);
         if (is_purged && !operator_may_have(h, EVENT_PURGE, e->queue, m)) return "has a purge that nobody asked for";
-        if (e->event == TRACE_MOVED && !operator_may_have(h, EVENT_MOVE, e->queue, m))
+        if (e->event == TRACE_MOVED && e->detail == PENDING_MOVED && !operator_may_have(h, EVENT_MOVE, e->queue, m))
             return "has a move that nobody asked for";
         if (e->event == TRACE_ENQUEUED && e->connection && m->attempts == 1 &&
             (e->connection != m->connection || count_traced(c, *e) > 1))

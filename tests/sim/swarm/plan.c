@@ -199,7 +199,8 @@ static void draw_dead_letters(const struct plan *plan, unsigned queue, struct se
     unsigned target = plan_draw_queue(plan, plan->queues[queue].vhost, random);
     if (target == queue) target = plan_draw_queue(plan, plan->queues[queue].vhost, random);
     if (random_percent(random, 90)) s->dead_letter_key = target;
-    if (random_percent(random, 65)) s->at_least_once = 1;
+    if (random_percent(random, 65)) s->at_least_once = (plan->seed + target) % 4 ? 1 : NONE;
+    else if ((plan->seed + target) % 3 == 0) s->at_least_once = 0;
 }
 
 static struct settings draw_settings(const struct plan *plan, unsigned queue, bool is_policy, struct random *random)
@@ -490,7 +491,7 @@ void settings_print(const struct settings *s, FILE *out)
     if (s->dead_letter_exchange != NONE)
         fprintf(out, " dead-letter-exchange='%s'", plan_exchange_name((enum exchange_kind)s->dead_letter_exchange));
     if (s->dead_letter_key != NONE) fprintf(out, " dead-letter-key=%s", plan_queue_name((unsigned)s->dead_letter_key));
-    if (s->at_least_once != NONE) fprintf(out, " at-least-once");
+    if (s->at_least_once != NONE) fprintf(out, s->at_least_once ? " at-least-once" : " at-most-once");
     print_number(out, "max-age", s->max_age_ms);
     print_number(out, "replay-age", s->replay_age_ms);
 }

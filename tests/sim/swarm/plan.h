@@ -108,7 +108,7 @@ struct settings {
     int64_t overflow;             /* enum overflow_mode */
     int64_t dead_letter_exchange; /* enum exchange_kind */
     int64_t dead_letter_key;      /* a queue */
-    int64_t at_least_once;        /* 1 */
+    int64_t at_least_once;        /* 1, or 0 for an explicit at-most-once */
     int64_t retry_ms;             /* delayed retry */
     int64_t message_groups;       /* 1 */
     int64_t fair_key;             /* enum fair_header */

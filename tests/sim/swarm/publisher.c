@@ -132,6 +132,8 @@ static void draw_half(struct publisher *p, struct message *m)
     if (m->half.check_queue != NONE && exception_if("no-checks-in-streams", p->s->plan.queues[m->half.check_queue].is_stream))
         m->half.check_queue = NONE;
     if (random_percent(random, 30)) m->half.dead_letter_exchange = X_DIRECT;
+    if (m->half.intent == WILL_STAY_SILENT && m->half.check_after_ms == 300 && m->half.check_queue == NONE)
+        m->half.checks = DEFAULT_CHECKS;
 }
 
 static uint32_t draw_dedup_key(struct publisher *p)

@@ -11,6 +11,7 @@
 #include "tests/sim/swarm/loans.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/jms.h"
+#include "tests/sim/swarm/parking.h"
 #include "tests/sim/swarm/quota.h"
 #include "tests/sim/swarm/retry_loop.h"
 #include "tests/sim/swarm/scenarios.h"
@@ -254,6 +255,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
                  s->snapshot_restores, s->late_snapshots, s->returned_nodes);
     if (passed) sim_loans_summarize(s->loans, text, text_size);
     if (passed) sim_handovers_summarize(s, text, text_size);
+    if (passed) parking_client_summarize(s->parking, text, text_size);
     if (passed) transfers_summarize(s->transfers, text, text_size);
     if (passed) fleet_summarize(s->fleet, text, text_size);
     if (passed) workload_summarize(s->kafka, text, text_size);

@@ -33,6 +33,7 @@ struct swarm {
     struct vhost_operator *operators[PLAN_VHOSTS_MAX];
     struct mover_client *movers[PLAN_VHOSTS_MAX];
     struct inspector *inspector;
+    struct parking_client *parking;
     struct discards *discards;
     bool is_discarding;   /* A message is damaged, so a replica that fell behind could not be sent a checkpoint. */
     struct temporary *exclusive, *non_durable; /* NULL unless the plan has such queues. */

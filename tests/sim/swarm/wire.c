@@ -53,7 +53,7 @@ static void put_settings(struct writer *w, const struct settings *s)
         put_text(w, "x-dead-letter-exchange", plan_exchange_name((enum exchange_kind)s->dead_letter_exchange));
     if (s->dead_letter_key != NONE)
         put_text(w, "x-dead-letter-routing-key", plan_queue_name((unsigned)s->dead_letter_key));
-    if (s->at_least_once != NONE) put_text(w, "x-dead-letter-strategy", "at-least-once");
+    if (s->at_least_once != NONE) put_text(w, "x-dead-letter-strategy", s->at_least_once ? "at-least-once" : "at-most-once");
     if (s->retry_ms != NONE) {
         put_text(w, "x-delayed-retry-type", "all");
         put_number(w, "x-delayed-retry-min", s->retry_ms);
@@ -186,7 +186,7 @@ static void put_headers(struct buf *table, const struct message *m)
     if (m->half.intent == NOT_HALF) return;
     put_number(&w, "x-half-message", m->id);
     put_number(&w, "x-half-check-after", m->half.check_after_ms);
-    put_number(&w, "x-half-checks", m->half.checks);
+    if (m->half.checks != DEFAULT_CHECKS) put_number(&w, "x-half-checks", m->half.checks);
     if (m->half.check_queue != NONE) put_text(&w, "x-half-check-queue", plan_queue_name((unsigned)m->half.check_queue));
     if (m->half.dead_letter_exchange != NONE)
         put_text(&w, "x-half-dead-letter-exchange",

@@ -446,6 +446,28 @@ static void every_durable_jms_queue_keeps_its_failed_messages(void **state)
     topology_destroy(t);
 }
 
+static void only_what_nobody_has_set_parks_and_only_after_the_upgrade(void **state)
+{
+    (void)state;
+    struct slice dead_letters = BYTES("\26x-dead-letter-exchangeS\0\0\0\1x");
+    struct slice quorum = BYTES("\23x-rabbitmq-defaultsS\0\0\0\0034.2");
+    struct topology *t = topology_create(1);
+    raise_level(t, LEVEL_OF_VERSION_1_2);
+    assert_false(settings_with(t, dead_letters).origin.at_least_once);
+    assert_false(settings_with(t, quorum).parks_at_delivery_limit);
+    assert_int_equal(jms_settings(t, "amq.dlq.orders", true).max_length, QUEUE_NO_LIMIT);
+    raise_level(t, LEVEL_OF_VERSION_1_3);
+    assert_true(settings_with(t, dead_letters).origin.at_least_once);
+    assert_true(settings_with(t, dead_letters).origin.parks);
+    assert_true(settings_with(t, quorum).parks_at_delivery_limit);
+    assert_int_equal(jms_settings(t, "amq.dlq-exchange.later", true).max_length, PARKED_MESSAGES_MAX);
+    assert_int_equal(jms_settings(t, "amq.dlq-other", true).overflow, OVERFLOW_REJECT_PUBLISH);
+    set_policy(t, "all", "queues", 0, "", "{\"dead-letter-strategy\":\"at-most-once\",\"delivery-limit\":20}");
+    assert_false(settings_with(t, dead_letters).origin.at_least_once);
+    assert_false(settings_with(t, quorum).parks_at_delivery_limit);
+    topology_destroy(t);
+}
+
 static void the_default_of_jms_waits_for_the_upgrade(void **state)
 {
     (void)state;
@@ -460,7 +482,7 @@ static void the_default_of_jms_waits_for_the_upgrade(void **state)
     assert_true(has_jms_default(t, memset(name, 'x', TOPOLOGY_NAME_MAX - strlen(DEAD_LETTER_QUEUE_PREFIX)), true));
     name[strlen(name)] = 'x';
     assert_false(has_jms_default(t, name, true));
-    assert_true(slice_is(dead_letter_queue_source(S("amq.dlq.amq.dlq.orders")), "orders"));
+    assert_true(slice_is(parking_source_of(S("amq.dlq.amq.dlq.orders")).name, "orders"));
     set_policy(t, "all", "queues", 0, "", "{\"dead-letter-exchange\":\"x\"}");
     assert_true(slice_is(jms_settings(t, "orders", true).dead_letter_exchange, "x"));
     assert_int_equal(jms_settings(t, "orders", true).delivery_limit, QUEUE_NO_LIMIT);
@@ -525,6 +547,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_stream_passes_over_a_policy_for_queues_but_not_by_an_upgrade),
         cmocka_unit_test(every_durable_jms_queue_keeps_its_failed_messages),
+        cmocka_unit_test(only_what_nobody_has_set_parks_and_only_after_the_upgrade),
         cmocka_unit_test(the_default_of_jms_waits_for_the_upgrade),
         cmocka_unit_test(policies_do_not_delete_a_dead_letter_queue),
         cmocka_unit_test(only_a_policy_for_dead_letters_limits_them),

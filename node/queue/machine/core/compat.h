@@ -139,6 +139,8 @@ enum machine_change {
     SINCE_LASTING_OFFSETS = MACHINE_VERSION_1_3,
     /* A schedule of the default exchange knows the queues for which it has messages. */
     SINCE_SCHEDULED_TARGETS = MACHINE_VERSION_1_3,
+    /* A half message is parked after the default number of status checks. */
+    SINCE_PARKED_HALVES = MACHINE_VERSION_1_3,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

@@ -161,6 +161,17 @@ bool forwarding_lane_is_long(const struct queue_machine *m, uint64_t target)
     return lane && lane->end - lane->head + lane->spilled >= FORWARD_LONG_LANE;
 }
 
+uint64_t forwarding_parking_backlog(const struct queue_machine *m, uint64_t source)
+{
+    LIST_FOR(&m->forwarding->outbox.lane_order, link) {
+        const struct lane *lane = LIST_ITEM(link, struct lane, link);
+        const struct lane_item *head = lane_item_at(lane, lane->head);
+        bool is_parked = head->details.size == 1 && head->details.data[0] >= FORWARD_DETAIL_PARKED;
+        if (is_parked && head->record->source == source) return lane->end - lane->head + lane->spilled;
+    }
+    return 0;
+}
+
 /* --- commands --- */
 
 static void announce(const struct lane *lane, struct effects *effects)

@@ -174,6 +174,7 @@ static void end(struct queue_machine *m, struct half *h, uint8_t outcome, struct
     if (outcome == HALF_COMMITTED) send_on(m, h, PENDING_COMMITTED, names->exchange, effects);
     else if (outcome == HALF_GIVEN_UP && names->dead_letter_exchange.data)
         send_on(m, h, PENDING_ABANDONED, names->dead_letter_exchange, effects);
+    else if (outcome == HALF_PARKED) send_on(m, h, PENDING_ABANDONED, slice_str(HALF_TO_PARKING), effects);
     else pending_remove(m, h->message, REMOVED_ROLLED_BACK);
     take_out(&m->held->halves, h);
 }
@@ -503,6 +504,14 @@ void halves_note_delivered(struct queue_machine *m, uint64_t number)
     settle_place(all, h);
 }
 
+/* A transaction does not record who chose its number of checks, so the two numbers that Warren itself chooses are never
+ * taken as a request to discard. A parked message can still be sent on, so a late rollback is refused. */
+static bool is_parked_at_end(const struct queue_machine *m, const struct half *h)
+{
+    return machine_has(m, SINCE_PARKED_HALVES) && !h->names.dead_letter_exchange.data &&
+           (h->checks == HALF_CHECKS_DEFAULT || h->checks == HALF_CHECKS_MAX);
+}
+
 /* What is left over has its time in the past, and goes in the next turn. */
 void halves_due(struct queue_machine *m, struct effects *effects)
 {
@@ -510,7 +519,7 @@ void halves_due(struct queue_machine *m, struct effects *effects)
     for (; budget && m->held->halves.count && halves_time(&m->held->halves) <= m->now_ms; budget--) {
         struct half *h = m->held->halves.heap[0];
         if (h->asked < h->checks) ask(m, h, effects);
-        else end(m, h, HALF_GIVEN_UP, effects);
+        else end(m, h, is_parked_at_end(m, h) ? HALF_PARKED : HALF_GIVEN_UP, effects);
     }
 }
 

@@ -33,7 +33,7 @@ void outcomes_add(struct queue_machine *m, struct slice key, struct remembered_o
     struct key_set *set = outcomes_key_set(m);
     size_t count_max = bound_or(m->bounds.half_outcomes, HALF_SETTLED_MAX);
     CHECK(outcome.outcome > HALF_OPEN);
-    CHECK(outcome.outcome < HALF_UNKNOWN);
+    CHECK(outcome.outcome != HALF_UNKNOWN);
     recall_add(&set->resident, key, outcome.vhost_id << OUTCOME_BITS | outcome.outcome);
     size_t resident = recall_count(&set->resident);
     keys_note_resident(m->keys, resident - 1, resident);

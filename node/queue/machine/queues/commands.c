@@ -133,7 +133,7 @@ static bool is_empty(const struct queue_machine *m, const struct queue *q, uint8
     if (q->ready || q->delayed_count || transactions_have_promised(m, q->id)) return false;
     if (machine_has(m, SINCE_STREAMS_NOT_EMPTY) && queue_stream_messages(q)) return false;
     return !machine_has(m, SINCE_MOVES_KEEP_SOURCE) || !q->parts.pending ||
-           !forwarding_count(m, q->id, 1U << PENDING_MOVED);
+           !forwarding_count(m, q->id, PENDING_KEEP_SOURCE);
 }
 
 static void delete_queue(struct queue_machine *m, struct machine_port *port, const struct command *command,

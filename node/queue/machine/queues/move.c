@@ -7,9 +7,15 @@
 void command_move_encode(struct chunk_writer *w, const struct command_move *c)
 {
     CHECK(c->count && c->count <= MOVE_PLACES_MAX);
-    chunk_writer_begin_command(w, 0, COMMAND_MOVE, 16 + c->count * sizeof *c->places);
+    size_t names = c->target ? 0 : 10 + c->vhost.size + c->name.size;
+    chunk_writer_begin_command(w, 0, COMMAND_MOVE, 16 + names + c->count * sizeof *c->places);
     buf_put_le64(&w->bytes, c->queue);
     buf_put_le64(&w->bytes, c->target);
+    if (!c->target) {
+        buf_put_short(&w->bytes, c->vhost);
+        buf_put_short(&w->bytes, c->name);
+        buf_put_le64(&w->bytes, c->vhost_id);
+    }
     for (uint32_t i = 0; i < c->count; i++) buf_put_le64(&w->bytes, c->places[i]);
 }
 
@@ -19,8 +25,13 @@ static bool command_move_decode(struct slice payload, struct command_move *c)
     c->queue = reader_le64(&r);
     c->target = reader_le64(&r);
     c->count = 0;
+    if (!c->target) {
+        c->vhost = reader_bytes(&r, reader_u8(&r));
+        c->name = reader_bytes(&r, reader_u8(&r));
+        c->vhost_id = reader_le64(&r);
+    }
     while (reader_left(&r) && c->count < MOVE_PLACES_MAX) c->places[c->count++] = reader_le64(&r);
-    return !r.failed && !reader_left(&r) && c->queue && c->target && c->count;
+    return !r.failed && !reader_left(&r) && c->queue && (c->target || c->name.size) && c->count;
 }
 
 /* --- places --- */
@@ -32,19 +43,35 @@ static struct level *level_at(const struct queue *q, uint64_t place)
 
 /* --- carried out --- */
 
-void move_message(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot, uint64_t target,
-                  struct effects *effects)
+static void take_and_submit(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot,
+                            struct pending_message *d, struct effects *effects)
 {
-    uint8_t targets[8], level = move_place_priority(place);
-    for (unsigned i = 0; i < sizeof targets; i++) targets[i] = (uint8_t)(target >> 8 * i);
-    struct pending_message *d = pending_create(PENDING_MOVED);
+    uint8_t level = move_place_priority(place);
     d->source = q->id;
     d->annotations = annotations_take(q, dedup_place(level, move_place_number(place)));
     d->kept.content = queue_take(q, level, move_place_number(place), slot);
-    pending_set_destination(d, (struct slice){0}, (struct slice){0});
-    pending_set_targets(d, slice_of(targets, sizeof targets));
     pending_submit(m, d, effects);
     if (q->parts.trace) trace_departure(m, q, d, trace_position(level, move_place_number(place)));
+}
+
+void move_message(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot, uint64_t target,
+                  struct effects *effects)
+{
+    uint8_t targets[8];
+    for (unsigned i = 0; i < sizeof targets; i++) targets[i] = (uint8_t)(target >> 8 * i);
+    struct pending_message *d = pending_create(PENDING_MOVED);
+    pending_set_destination(d, (struct slice){0}, (struct slice){0});
+    pending_set_targets(d, slice_of(targets, sizeof targets));
+    take_and_submit(m, q, place, slot, d, effects);
+}
+
+static void resume_message(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot,
+                           const struct command_move *c, struct effects *effects)
+{
+    struct pending_message *d = pending_create(PENDING_RESUMED);
+    d->owner = c->vhost_id;
+    pending_set_destination(d, c->vhost, c->name);
+    take_and_submit(m, q, place, slot, d, effects);
 }
 
 void move_messages(struct queue_machine *m, const struct command *command, struct effects *effects)
@@ -54,7 +81,9 @@ void move_messages(struct queue_machine *m, const struct command *command, struc
     for (uint32_t i = 0; q && !q->is_frozen && i < c.count; i++) {
         struct level *l = level_at(q, c.places[i]);
         struct slot *slot = l ? level_slot(l, move_place_number(c.places[i]), m->store) : NULL;
-        if (slot && slot->state == SLOT_READY) move_message(m, q, c.places[i], slot, c.target, effects);
+        if (!slot || slot->state != SLOT_READY) continue;
+        if (c.target) move_message(m, q, c.places[i], slot, c.target, effects);
+        else resume_message(m, q, c.places[i], slot, &c, effects);
     }
     if (q && lookahead_is_limited(q)) queue_deliver(m, q, effects);
 }

@@ -4,6 +4,7 @@
 #include "node/queue/machine/outage.h"
 #include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/owed.h"
+#include "node/queue/machine/queues/parking.h"
 #include "node/queue/machine/queues/selection.h"
 
 /* All replicas must use the same values, so they change only with the feature level. */
@@ -178,7 +179,7 @@ bool pacing_waits_for_retries(const struct queue_machine *m, struct queue *q, co
 
 bool pacing_waits_for_targets(struct queue_machine *m, struct queue *q, const struct group_choice *next)
 {
-    if (!pacing_lacks_memory(m, q)) return false;
+    if (!pacing_lacks_memory(m, q) && !queue_waits_for_parking(m, q)) return false;
     postpone(m, q, POSTPONED_DELIVERY, PACING_RETRY_MS);
     pacing_undo_choice(q, next);
     return true;

@@ -1,6 +1,6 @@
 /* How messages leave their queue: they are removed, or become pending as dead letters. */
 #include "node/queue/machine/queues/owed.h"
-#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/parking.h"
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/traces/traces.h"
 
@@ -56,6 +56,10 @@ void dead_letter(struct queue_machine *m, struct queue *q, uint8_t level, uint64
                  uint8_t reason, struct effects *effects)
 {
     CHECK(slot->state != SLOT_DELAYED);
+    if (reason == DEAD_DELIVERY_LIMIT && q->settings.parks_at_delivery_limit) {
+        queue_park(m, q, level, number, slot, PARKED_DELIVERY_LIMIT, effects);
+        return;
+    }
     if (q->owed && owed_dead_letter(m, q, level, number, slot, reason, effects)) return;
     struct blob *annotations = annotations_take(q, dedup_place(level, number));
     struct pending_message *d =

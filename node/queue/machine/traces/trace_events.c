@@ -34,7 +34,7 @@ void trace_arrival(struct queue_machine *m, struct queue *q, const struct stored
 void trace_departure(struct queue_machine *m, struct queue *q, struct pending_message *d, uint64_t position)
 {
     CHECK(d->source == queue_id_of(q));
-    bool is_moved = d->kind == PENDING_MOVED;
+    bool is_moved = !pending_kind_is_dead_letter(d->kind);
     d->is_traced = true;
     d->trace_position = position;
     trace_add(m, queue_parts_of(q)->trace,

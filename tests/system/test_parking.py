@@ -1,0 +1,160 @@
+"""Messages that cannot go on are parked, can be read only by the readers of their source, and are sent on."""
+
+import collections
+import json
+import re
+
+import kit
+from auth_kit import PERMISSIONS, add_user
+from ctl_kit import Ctl
+from http_api import Api
+
+SMALL = {"cluster.groups": 2}
+TO_DLX = {"x-dead-letter-exchange": "dlx"}
+PEEK = {"count": 100, "ackmode": "ack_requeue_true", "encoding": "auto"}
+
+
+def reject(connection, queue, bodies, requeue=False):
+    kit.publish(connection, queue, bodies)
+    for _ in bodies:
+        connection.send(1, "basic.reject", delivery_tag=kit.get(connection, queue, no_ack=False).fields["delivery_tag"], requeue=requeue)
+    connection.call(1, "basic.qos")
+
+
+def length(node, queue, field="messages_ready"):
+    return next((row.get(field) for row in Api(node).get("/queues") if row["name"] == queue), None)
+
+
+def parked(node, queue, count):
+    """Waits for so many messages, and returns the first one's headers."""
+    kit.wait_for(f"{count} messages in {queue}", lambda: length(node, queue) == count)
+    return json.loads(Api(node)("POST", f"/queues/%2F/{queue}/get", PEEK).body)[0]["properties"]["headers"]
+
+
+def discarded(node):
+    counts = collections.Counter()
+    for reason, count in re.findall(r'^warren_messages_discarded_total{.*reason="(\w+)".*} (\d+)', node.get("/metrics")[1].decode(), re.M):
+        counts[reason] += int(count)
+    return +counts
+
+
+def bind(connection, queue, exchange, key="", **arguments):
+    kit.declare(connection, queue, arguments=arguments)
+    connection.call(1, "queue.bind", queue=queue, exchange=exchange, routing_key=key)
+
+
+def test_dead_letters():
+    """Dead letters without a route are parked, survive a crash, and go on by themselves to a target that is bound late and full"""
+    with kit.cluster(settings=SMALL) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as connection:
+            kit.declare(connection, "orders", arguments=TO_DLX)
+            reject(connection, "orders", kit.numbered(30))
+        headers = parked(node, "amq.dlq.orders", 30)
+        assert {key: value for key, value in headers.items() if key.startswith("x-parked-")} == {
+            "x-parked-reason": "unroutable", "x-parked-origin": "queue orders", "x-parked-resume": "route",
+            "x-parked-destination": "exchange dlx with routing key orders"}
+        kit.kill_and_start(cluster, *cluster.nodes)
+        kit.wait_for("the metric", lambda: sum(kit.metric(each, "warren_messages_parked") for each in cluster.nodes) == 30)
+        Ctl(node.http_port)("unpark_messages", code=65, says="30 in queue 'amq.dlq.orders'")
+        with kit.connected(node) as connection:
+            connection.call(1, "exchange.declare", exchange="dlx", type="fanout", durable=True)
+            bind(connection, "dead", "dlx", **{"x-max-length": 5, "x-overflow": "reject-publish"})
+            reject(connection, "orders", kit.numbered(10, "later"))
+            messages = kit.consume(connection, "dead", 40, prefetch=2)
+            assert sorted(kit.bodies_of(messages)) == sorted(kit.numbered(30) + kit.numbered(10, "later"))
+            for message in messages:
+                assert message.properties["headers"]["x-death"][0]["count"] == 1
+                assert not any(key.startswith("x-parked-") for key in message.properties["headers"])
+        kit.wait_for("the metric", lambda: not any(kit.metric(each, "warren_messages_parked") for each in cluster.nodes))
+        assert not any(map(discarded, cluster.nodes))
+
+
+def test_limits_and_cycles():
+    """A default delivery limit and a cycle park a message, and settings that somebody has made still discard it"""
+    with kit.cluster(nodes=1, settings=SMALL) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node = cluster.nodes[0]
+        quorum = {"x-queue-type": "quorum", "x-rabbitmq-defaults": "4.2"}
+        for queue, arguments in ("default", quorum), ("explicit", {**quorum, "x-delivery-limit": 20}):
+            kit.declare(connection, queue, arguments=arguments)
+            kit.publish(connection, queue, [b"poison"])
+            while message := kit.get(connection, queue, no_ack=False):
+                connection.send(1, "basic.reject", delivery_tag=message.fields["delivery_tag"], requeue=True)
+        reject(connection, "default", [b"unwanted"])
+        kit.declare(connection, "once", arguments={**TO_DLX, "x-dead-letter-strategy": "at-most-once"})
+        reject(connection, "once", [b"unwanted"])
+        kit.declare(connection, "loop", arguments={"x-message-ttl": 1, "x-dead-letter-exchange": ""})
+        kit.publish(connection, "loop", [b"round"])
+        assert parked(node, "amq.dlq.default", 1)["x-parked-reason"] == "delivery_limit"
+        assert parked(node, "amq.dlq.loop", 1)["x-parked-reason"] == "cycle"
+        kit.wait_for("the discards", lambda: discarded(node) == {"delivery_limit": 1, "rejected": 1, "unroutable": 1})
+
+        Ctl(node.http_port)("unpark_messages", says="2 messages were sent on")
+        message, = kit.consume(connection, "default", 1)
+        assert (message.body, message.fields["routing_key"]) == (b"poison", "default")
+        assert parked(node, "amq.dlq.loop", 1)["x-death"][0]["count"] == 2
+        Ctl(node.http_port)("unpark_messages", "default", code=69, says="parking queue")
+
+
+def test_delayed_and_half_messages():
+    """They are parked with their exchange, whose readers alone can see them, and wait for an operator"""
+    with kit.cluster(nodes=1, settings=SMALL) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node, ctl = cluster.nodes[0], Ctl(cluster.nodes[0].http_port)
+        connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", durable=True,
+                        arguments={"x-delayed-type": "direct"})
+        connection.call(1, "exchange.declare", exchange="orders", type="topic", durable=True)
+        bind(connection, "shipping", "orders", "new")
+        kit.publish(connection, "soon", [b"delayed"], "later", headers={"x-delay": 1}, expiration="3000")
+        for name in "1", "2":
+            kit.publish(connection, "new", [name.encode()], "orders", headers={"x-half-message": name, "x-half-check-after": 100})
+        kit.publish(connection, "missing", [b"lost"], mandatory=False, headers={"x-half-message": "3"})
+        kit.publish(connection, "", [b""], mandatory=False, headers={"x-half-commit": "3"})
+        assert parked(node, "amq.dlq-exchange.later", 1)["x-parked-origin"] == "exchange later"
+        assert parked(node, "amq.dlq-exchange.orders", 2)["x-parked-reason"] == "abandoned"
+        assert parked(node, "amq.dlq-other", 1)["x-parked-origin"] == "queue missing"
+        publisher = kit.Publisher(connection)
+        publisher.send("", b"late", headers={"x-half-rollback": "1"})
+        publisher.settle()
+        assert publisher.nacked, "a rollback must not be confirmed while the message can still be sent on"
+
+        for user, pattern in ("reader", "^orders$"), ("partial", "^orders$"), ("other", r"^amq\.|^later$"):
+            add_user(Api(node), user, "guest", "policymaker", **dict.fromkeys(PERMISSIONS, pattern))
+        Api(node).ensure("/topic-permissions/%2F/partial", {"exchange": "orders", "read": "^old$", "write": ".*"})
+        for user, queue, is_allowed in (("reader", "-exchange.orders", True), ("partial", "-exchange.orders", False),
+                                        ("other", "-exchange.orders", False), ("other", "-other", False)):
+            api = Api(node, user, "guest")
+            assert (api("POST", f"/queues/%2F/amq.dlq{queue}/get", PEEK).status == 200) == is_allowed, (user, queue)
+            reply = api("POST", f"/queues/%2F/amq.dlq{queue}/actions", {"action": "unpark", "headers": {"none": 1}})
+            assert (reply.status == 200) == is_allowed, (user, queue)
+
+        ctl("unpark_messages", "--headers", '{"x-half-given-up": "2"}', says="1 messages were sent on")
+        assert kit.bodies_of(kit.consume(connection, "shipping", 1)) == [b"2"]
+        bind(connection, "reminders", "later", "soon")
+        kit.declare(connection, "missing")
+        ctl("unpark_messages", "amq.dlq-exchange.later", "amq.dlq-other", says="2 messages were sent on")
+        assert kit.bodies_of(kit.consume(connection, "reminders", 1) + kit.consume(connection, "missing", 1)) == [b"delayed", b"lost"]
+        assert not discarded(node)
+
+
+def test_only_the_source_waits_at_the_bound():
+    """A full parking queue stops the deliveries of its source, but of no other queue, until it has space again"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node, count = cluster.nodes[0], 9000
+        kit.declare(connection, "amq.dlq.orders", arguments={"x-max-length": 10, "x-overflow": "reject-publish"})
+        kit.declare(connection, "orders", arguments=TO_DLX)
+        kit.publish(connection, "orders", kit.numbered(count))
+        with kit.connected(node) as worker:
+            worker.call(1, "basic.qos", prefetch_count=100)
+            worker.call(1, "basic.consume", queue="orders")
+            while event := worker.poll(kit.seconds(2)):
+                worker.send(1, "basic.reject", delivery_tag=event.fields["delivery_tag"], requeue=False)
+        kit.wait_for("the source waits", lambda: length(node, "orders", "messages_dlx") >= 4096 and length(node, "orders"))
+        assert kit.get(connection, "orders", no_ack=False) is None
+        kit.declare(connection, "invoices", arguments=TO_DLX)
+        reject(connection, "invoices", kit.numbered(3))
+        parked(node, "amq.dlq.invoices", 3)
+
+        connection.call(1, "queue.delete", queue="amq.dlq.orders")
+        kit.wait_for("the source continues", lambda: kit.get(connection, "orders", no_ack=False))
+        kit.wait_for("the rest is parked", lambda: length(node, "orders", "messages_dlx") == 0)
+        assert discarded(node) == {"queue_deleted": 10}
