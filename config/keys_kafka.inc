@@ -46,6 +46,9 @@
  "means forever, unlike Kafka's default of 7 days.", .example = "604800000"},
 {"kafka.default_retention_bytes", KEY_INTEGER, AT(kafka.default_retention_bytes), "-1", -1, INT64_MAX,
  "Likewise, the size of each partition of a new topic. -1 or 0 means no limit.", .example = "10GB"},
+{"kafka.offsets_retention_minutes", KEY_INTEGER, AT(kafka.offsets_retention_minutes), "0", 0, 5256000,
+ "How long a consumer group without members and commits keeps its offsets, in minutes. 0 means forever, unlike Kafka's "
+ "default of 7 days.", .example = "10080"},
 {"kafka.max_request_size", KEY_INTEGER, AT(kafka.request_size_max), "104857600", 65536, 512 << 20,
  "The maximum size of a request after the login, in bytes. A larger one closes the connection."},
 {"kafka.initial_rebalance_delay_ms", KEY_INTEGER, AT(kafka.initial_rebalance_delay_ms), "1000", 0, 60000,

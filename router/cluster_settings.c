@@ -36,6 +36,7 @@ static const struct {
     {"kafka.default_partitions", SETTING_COMPARED},
     {"kafka.default_retention_bytes", SETTING_COMPARED},
     {"kafka.default_retention_ms", SETTING_COMPARED},
+    {"kafka.offsets_retention_minutes", SETTING_COMPARED},
     {"kafka.vhost", SETTING_COMPARED},
     {"max_message_size", SETTING_COMPARED},
     {"mqtt.escape_topics", SETTING_COMPARED},
