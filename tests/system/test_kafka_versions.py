@@ -236,10 +236,6 @@ def test_rolling_upgrade() -> None:
             with Connection(first.kafka) as client:
                 ids.add(topic(client, name="t")["id"])
                 kit.wait_for("the record", lambda client=client: b"old" in fetch(client, min(ids))["records"])
-                if node is cluster.nodes[-1]:
-                    kit.wait_for("the sizes", lambda client=client: len(sizes(client)) == 3)
-                    assert join_as_static_leader(client)[0]["skips"]
-                else:
-                    assert ask(client, "DescribeLogDirs")["dirs"][0]["error"] == UNSUPPORTED_VERSION
-                    assert not join_as_static_leader(client)[0]["skips"]
+                kit.wait_for("the sizes", lambda client=client: len(sizes(client)) == 3)
+                assert join_as_static_leader(client)[0]["skips"] == (node is not first), "only a returning leader skips"
         assert len(ids) == 1
