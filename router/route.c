@@ -174,10 +174,12 @@ static void by_key(struct walk *w, struct exchange_record *x, struct slice key)
     }
 }
 
-/* MQTT's `+` matches a level with dots. For all other queues, `*` stays one word. */
+/* MQTT's `+` matches a level with dots. For all other queues, `*` stays one word. A federation link's binding may stand
+ * for an MQTT subscription, which only the downstream knows. */
 static void take_for_mqtt(void *arg, struct binding_record *b)
 {
     for (; b; b = b->same_key) {
+        if (!b->to_queue && b->to_exchange->kind == EXCHANGE_FEDERATION_UPSTREAM) take(arg, b);
         if (!b->to_queue) continue;
         struct slice name = b->to_queue->base.name;
         if (split_prefix(&name, TOPOLOGY_MQTT_QUEUE_PREFIX) || split_prefix(&name, TOPOLOGY_MQTT_SHARE_PREFIX))

@@ -13,6 +13,7 @@ enum { DELIVERY_TRANSIENT = 1, NUMBER_SIZE = 32 };
 static const char reply_header[] = "x-reply-to-topic";
 static const char correlation_header[] = "x-correlation-id";
 static const char client_header[] = "x-opt-mqtt-client-id";
+static const char topic_header[] = "x-opt-mqtt-topic";
 static const char encoded_body_type[] = "amqp-1.0"; /* The body is a value or sequence of AMQP 1.0, still encoded. */
 
 static void put_header(struct buf *headers, struct slice name, uint8_t type, struct slice value)
@@ -24,7 +25,7 @@ static void put_header(struct buf *headers, struct slice name, uint8_t type, str
 static bool is_reserved(struct slice name)
 {
     return slice_is(name, "CC") || slice_is(name, "BCC") || slice_is(name, reply_header) ||
-           slice_is(name, correlation_header) || split_prefix(&name, "x-half");
+           slice_is(name, correlation_header) || slice_is(name, topic_header) || split_prefix(&name, "x-half");
 }
 
 static void put_user_properties(struct buf *headers, struct slice properties)
@@ -79,10 +80,26 @@ void mqtt_convert_annotated(struct buf *out, const struct mqtt_message *m, unsig
         p.flags |= AMQP_HAS_EXPIRATION;
     }
     if (client_id.size) put_header(&headers, slice_str(client_header), 'S', client_id);
+    if (!(style & MQTT_KEYS_ESCAPED) && m->topic.size && memchr(m->topic.data, '.', m->topic.size))
+        put_header(&headers, slice_str(topic_header), 'S', m->topic);
     p.headers = buf_slice(&headers);
     if (headers.size) p.flags |= AMQP_HAS_HEADERS;
     amqp_properties_encode(out, &p);
     if (headers.data) buf_close(&headers);
+}
+
+struct slice mqtt_convert_carried_topic(struct slice headers, struct slice routing_key)
+{
+    static const unsigned styles[] = {0, MQTT_KEYS_SPARKPLUG};
+    struct mqtt_name space;
+    struct slice topic;
+    if (!amqp_table_find_string(headers, topic_header, &topic) || !mqtt_topic_is_valid(topic)) return (struct slice){0};
+    if (!mqtt_is_string(topic)) return (struct slice){0};
+    for (size_t i = 0; i < sizeof styles / sizeof *styles; i++) {
+        struct slice key = mqtt_topic_to_key(topic, styles[i], &space);
+        if (key.data && slice_equal(key, routing_key)) return topic;
+    }
+    return (struct slice){0};
 }
 
 void mqtt_convert_forwarded(struct buf *out, const struct mqtt_properties *properties)

@@ -16,6 +16,11 @@ void mqtt_convert_to_stored(struct buf *out, const struct mqtt_message *message,
 void mqtt_convert_annotated(struct buf *out, const struct mqtt_message *message, unsigned style,
                             struct slice client_id);
 
+/* A routing key does not say which of its dots were slashes, so a message whose topic has a dot carries the topic in a
+ * header, which crosses links and other brokers. Returns that topic, borrowed from `headers`. It is empty unless it is
+ * valid and leads to `routing_key`, so the header gives nobody a topic that the key's permission does not cover. */
+struct slice mqtt_convert_carried_topic(struct slice headers, struct slice routing_key);
+
 /* Appends those properties of a PUBLISH or a will that subscribers get unchanged. */
 void mqtt_convert_forwarded(struct buf *out, const struct mqtt_properties *properties);
 

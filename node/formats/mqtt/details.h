@@ -1,7 +1,8 @@
 /* What a stored message keeps for MQTT subscribers only (docs/internals/formats/mqtt.md).
  *
  * The details are a part of their own in the message's content. No other protocol can set or see them, and a dead letter
- * or a message that crosses a shovel has none. Pure; any thread. Decoded slices borrow. */
+ * or a message that crosses a shovel has none; convert.h keeps their topic.
+ * Pure; any thread. Decoded slices borrow. */
 #ifndef WARREN_NODE_MQTT_DETAILS_H
 #define WARREN_NODE_MQTT_DETAILS_H
 

@@ -1,6 +1,7 @@
 /* Permissions, routing and counters. A message with the same exchange and routing key as the previous one needs no
  * permission check and no routing until the registry or the topology changes. */
 #include "base/mem.h"
+#include "node/formats/mqtt/convert.h"
 #include "node/protocols/rules/declare.h"
 #include "node/protocols/rules/object_budget.h"
 #include "node/protocols/rules/publish_internal.h"
@@ -173,10 +174,13 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
     struct topology *topology = access_topology(p);
     struct slice cc = publish_copy_keys(request->brief->headers, "CC");
     struct slice bcc = blind_copies(request);
+    struct slice mqtt_topic = request->mqtt_topic;
+    if (!mqtt_topic.size && request->exchange.size && request->brief->headers.size)
+        mqtt_topic = mqtt_convert_carried_topic(request->brief->headers, request->routing_key);
     bool has_copies = cc.size || bcc.size || request->more_queues.size;
     if (!has_copies && cache->topology_version == topology_version(topology) &&
         name_is(&cache->routing_key, request->routing_key) && name_is(&cache->exchange, request->exchange) &&
-        name_is(&cache->mqtt_topic, request->mqtt_topic))
+        name_is(&cache->mqtt_topic, mqtt_topic))
         return accept_route(p, &cache->route);
 
     cache->topology_version = 0;
@@ -189,7 +193,7 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
         .properties = request->properties,
         .envelope = request->envelope,
         .further = {cc, bcc},
-        .mqtt_topic = request->mqtt_topic,
+        .mqtt_topic = mqtt_topic,
         .random = next_random(publisher),
         .is_local = p->backend->leads,
         .is_local_arg = p->backend->self,
@@ -206,7 +210,7 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
         cache->topology_version = topology_version(topology);
         name_set(&cache->exchange, request->exchange);
         name_set(&cache->routing_key, request->routing_key);
-        name_set(&cache->mqtt_topic, request->mqtt_topic);
+        name_set(&cache->mqtt_topic, mqtt_topic);
     }
     return RULE_DONE;
 }

@@ -9,6 +9,7 @@ struct delivered {
     struct mqtt_details details;
     bool is_foreign;               /* It has no details of its own, ... */
     struct amqp_properties stored; /* ... and only then are these read. */
+    bool has_exact_topic;          /* It is foreign, but carries the topic that an MQTT client has given it. */
 };
 
 static bool has_copy_keys(const struct content *content, const struct delivered *d)
@@ -33,11 +34,14 @@ static bool read_delivery(const struct mqtt_session *s, const struct mqtt_consum
         return true;
     }
     if (amqp_properties_decode(content->properties, &d->stored)) d->stored = (struct amqp_properties){0};
-    struct mqtt_name queue;
+    struct mqtt_name queue, carried_key;
     struct slice key = content->routing_key;
     if (may_have_forged_key(s, content, d)) key = mqtt_queue_of(s, buf_slice(&c->share), &queue);
     d->details = (struct mqtt_details){.qos = d->stored.delivery_mode == AMQP_DELIVERY_PERSISTENT,
                                        .topic = mqtt_key_to_topic(key, s->settings->key_style, space)};
+    struct slice carried = mqtt_convert_carried_topic(d->stored.headers, key);
+    d->has_exact_topic = carried.size && slice_equal(mqtt_topic_to_key(carried, s->settings->key_style, &carried_key), key);
+    if (d->has_exact_topic) d->details.topic = carried;
     return mqtt_topic_is_valid(d->details.topic) && mqtt_is_string(d->details.topic);
 }
 
@@ -45,8 +49,8 @@ static bool filter_matches(const struct mqtt_session *s, struct slice filter, co
 {
     struct mqtt_name space;
     if (mqtt_filter_matches(filter, d->details.topic)) return true;
-    if (!d->is_foreign || (s->settings->key_style & MQTT_KEYS_ESCAPED) || filter.size > sizeof space.bytes)
-        return false;
+    if (!d->is_foreign || d->has_exact_topic) return false;
+    if ((s->settings->key_style & MQTT_KEYS_ESCAPED) || filter.size > sizeof space.bytes) return false;
     /* A routing key does not say which of its dots were slashes. */
     for (size_t i = 0; i < filter.size; i++) space.bytes[i] = filter.data[i] == '.' ? '/' : filter.data[i];
     return mqtt_filter_matches(slice_of(space.bytes, filter.size), d->details.topic);
