@@ -107,10 +107,11 @@ TLS_RULES("definitions.tls.", definitions_rules, "the server's"),
 {"shovel.topology.predeclared", KEY_BOOLEAN, AT(shovel_predeclared), "false", 0, 0,
  "The default of `src-predeclared` and `dest-predeclared`, with which shovels declare no queues.",
  .section = "Shovels"},
-{"links.remote", KEY_TEXT, AT(remote_links), "on", 0, 0,
- "Whether shovels and federation links connect to other brokers. With after_restore, they wait for `restore resume "
+{"links.remote", KEY_TEXT, AT(remote_links), "auto", 0, 0,
+ "Whether shovels and federation links connect to other brokers. With auto, static shovels read other "
+ "brokers only once `start_links` has been run in the cluster. With after_restore, all wait for `restore resume "
  "--links` or the standby's promotion. Give all nodes the same value.",
- .choices = "on|after_restore|off"},
+ .choices = "auto|on|after_restore|off"},
 {"shovel.", KEY_PAIRS, AT(shovels), "", 0, 0,
  "A setting of a static shovel. `KEY` is any key of a dynamic shovel.",
  .example = "shovel.NAME.src-queue = orders"},

@@ -69,7 +69,7 @@ FAMILIES = {
         "check_if_any_deprecated_features_are_used check_if_cluster_has_classic_queue_mirroring_policy "
         "enable_feature_flag "
         "list_deprecated_features list_feature_flags"),
-    "topology.links": "delete_shovel federation_status list_link_cleanups restart_federation_link restart_shovel shovel_status",
+    "topology.links": "delete_shovel federation_status list_link_cleanups restart_federation_link restart_shovel shovel_status start_links",
     "diagnostics.checks": (
         "alarms check_alarms check_certificate_expiration check_for_quorum_queues_without_an_elected_leader "
         "check_if_degraded check_if_metadata_store_is_initialized check_if_metadata_store_is_initialized_with_data "

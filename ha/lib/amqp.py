@@ -57,7 +57,7 @@ def connected(host, port, **options):
 
 class Connection:
     def __init__(self, host, port, user="guest", password="guest", vhost="/", heartbeat=10, name="",
-                 timeout=CALL_TIMEOUT, tls=None, close_timeout=2, server_name=None):
+                 timeout=CALL_TIMEOUT, tls=None, close_timeout=2, server_name=None, client_properties=None):
         """Connects and opens; raises OSError or Closed when that fails within `timeout`. `tls`: an ssl.SSLContext.
         The broker's certificate must have `server_name`, or else `host`.
         close() waits up to `close_timeout` seconds for the broker's reply."""
@@ -76,19 +76,19 @@ class Connection:
                 self._socket = tls.wrap_socket(self._socket, server_hostname=server_name or host)
             self._socket.setblocking(False)
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self._open(user, password, vhost, heartbeat, name, timeout)
+            self._open(user, password, vhost, heartbeat, name, timeout, client_properties or {})
         except BaseException:
             self._socket.close()
             raise
 
-    def _open(self, user, password, vhost, heartbeat, name, timeout):
+    def _open(self, user, password, vhost, heartbeat, name, timeout, more_properties):
         limit = time.monotonic() + timeout
         self._out += PROTOCOL_HEADER
         start = self._await(0, ("connection.start",), limit)
         self.server_properties = start.fields["server_properties"]
         properties = {"product": "warren-scripts", "connection_name": name, "capabilities": {
             "authentication_failure_close": True, "basic.nack": True, "connection.blocked": True,
-            "consumer_cancel_notify": True, "publisher_confirms": True}}
+            "consumer_cancel_notify": True, "publisher_confirms": True}, **more_properties}
         self.send(0, "connection.start-ok", client_properties=properties, mechanism="PLAIN",
                   response=f"\0{user}\0{password}", locale="en_US")
         tune = self._await(0, ("connection.tune",), limit).fields

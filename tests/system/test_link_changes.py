@@ -21,12 +21,13 @@ def uri_of(node):
     return f"amqp://guest:guest@{node.host}:{node.amqp_port}"
 
 
-def configure_shovel(node, **keys):
+def configure_shovel(node, starts=True, **keys):
     """Writes the static shovel "s" into a file of its own, and returns its path."""
     path = node.dir / "conf.d" / "shovel.conf"
     path.parent.mkdir(parents=True, exist_ok=True)
     keys = {"dest_uri": LOCAL, "dest_queue": "out", **keys}
-    path.write_text("".join(f"shovel.s.{key.replace('_', '-')} = {value}\n" for key, value in keys.items()))
+    lines = [f"shovel.s.{key.replace('_', '-')} = {value}" for key, value in keys.items()]
+    path.write_text("\n".join([*lines, *(["links.remote = on"] if starts else []), ""]))
     return path
 
 
@@ -221,15 +222,29 @@ def test_too_large_for_a_queue_over_amqp10(node):
     wait_for_bodies(node, "out", [b"a", b"b"])
 
 
-def test_static_shovel_before_a_restore():
-    """With links.remote, a static shovel takes nothing until the restored cluster's links are started"""
-    with prepared_site(1) as original, prepared_site(1, **{"links.remote": "after_restore"}) as copy:
-        configure_shovel(copy.first, src_uri=uri_of(original.first), src_queue="in")
+def test_static_shovel_of_a_new_cluster():
+    """By default a static shovel reads another broker only after start_links, which lasts"""
+    with prepared_site(1) as source, prepared_site(1) as site:
+        configure_shovel(site.first, starts=False, src_uri=uri_of(source.first), src_queue="in")
+        bring_up(source, site)
+        assert "start_links" in wait_state(site.api, "s", "terminated")["reason"]
+        site.ctl("start_links")
+        wait_state(site.api, "s", "running")
+        kit.terminate(site.first)
+        site.start()
+        wait_state(site.api, "s", "running")
+
+
+@pytest.mark.parametrize("setting, hint", [("auto", "start_links"), ("after_restore", "links.remote")])
+def test_static_shovel_before_a_restore(setting, hint):
+    """A static shovel takes nothing until the restored cluster's links are started"""
+    with prepared_site(1) as original, prepared_site(1, **{"links.remote": setting}) as copy:
+        configure_shovel(copy.first, starts=False, src_uri=uri_of(original.first), src_queue="in")
         bring_up(original)
         original.ctl("backup", original.made.dir / "backup")
         fill(original.first, "in", [b"live"])
         bring_up(copy)
-        assert "links.remote" in wait_state(copy.api, "s", "terminated")["reason"]
+        assert hint in wait_state(copy.api, "s", "terminated")["reason"]
         copy.ctl("restore", original.made.dir / "backup")
         copy.ctl("restore", "resume")
         kit.wait_for("the held shovel", lambda: "restore resume --links" in shovel(copy.api, "s").get("reason", ""))
@@ -242,7 +257,7 @@ def test_restored_static_shovel_from_an_exchange():
     """A restored cluster takes over the original's queue at the source, and declares no other"""
     with prepared_site(1) as source, prepared_site(1) as original, prepared_site(1, **{"links.remote": "after_restore"}) as copy:
         for site in original, copy:
-            configure_shovel(site.first, src_uri=uri_of(source.first), src_exchange="amq.direct", src_exchange_key="a")
+            configure_shovel(site.first, site is original, src_uri=uri_of(source.first), src_exchange="amq.direct", src_exchange_key="a")
         bring_up(source, original, copy)
         queue = kit.wait_for("the queue", lambda: keys_bound(source.first) and shovel_queues(source.first))
         wait_state(original.api, "s", "running")

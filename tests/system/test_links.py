@@ -148,7 +148,7 @@ def test_static_shovel_over_tls():
     certificate, key = authority.issue("server")
     settings = {"listeners.ssl.default": f"127.0.0.1:{port}", "ssl_options.cacertfile": authority.file,
                 "ssl_options.certfile": certificate, "ssl_options.keyfile": key,
-                "shovel.good.src-uri": "amqp://", "shovel.good.src-queue": "in", "shovel.good.dest-queue": "out",
+                "links.remote": "on", "shovel.good.src-uri": "amqp://", "shovel.good.src-queue": "in", "shovel.good.dest-queue": "out",
                 "shovel.good.dest-uri": f"amqps://guest:guest@localhost:{port}?cacertfile={authority.file}",
                 "shovel.bad.src-uri": f"amqps://localhost:{port}?cacertfile={stranger.file}",
                 "shovel.bad.src-queue": "in", "shovel.bad.dest-uri": "amqp://", "shovel.bad.dest-queue": "never"}

@@ -4,6 +4,7 @@ import re
 
 import kit
 import places
+from ctl_kit import Ctl
 from http_api import Api
 from link_kit import shovel_queues, wait_state
 
@@ -44,6 +45,7 @@ def test_examples_of_the_manual() -> None:
         for path, language in (("conf.d/shovels.conf", "ini"), ("advanced.config", "erlang")):
             (node.dir / path).write_text(re.sub(r"north\d", f"{node.host}:{node.amqp_port}", example(language)))
         kit.start(made, node)
+        Ctl(node.http_port)("start_links")
         for source, destination in (("orders", "orders.copy"), ("receipts", "ledger")):
             wait_state(Api(node), source, "running")
             with kit.connected(node) as connection:

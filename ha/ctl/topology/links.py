@@ -10,9 +10,9 @@ from ..commands import CTL, DIAGNOSTICS, command
 BOTH = (CTL, DIAGNOSTICS)
 SHOVEL_COLUMNS = ("destination", "destination_protocol", "destination_queue", "last_changed", "name", "source",
                   "source_protocol", "source_queue", "state", "termination_reason", "type", "vhost", "lag_messages",
-                  "lag_seconds", "undeliverable")
+                  "lag_seconds", "undeliverable", "parked")
 LINK_KEYS = ("error", "exchange", "id", "last_changed", "local_connection", "queue", "status", "type", "upstream",
-             "upstream_exchange", "upstream_queue", "uri", "vhost", "lag_messages", "lag_seconds", "undeliverable")
+             "upstream_exchange", "upstream_queue", "uri", "vhost", "lag_messages", "lag_seconds", "undeliverable", "parked")
 DOWNSTREAM_KEYS = ("downstream", "exchange", "vhost", "status", "messages", "queue", "node")
 CLEANUP_KEYS = ("vhost", "name", "upstream", "uri", "queue", "messages", "reason")
 # Where the API has what the column shows.
@@ -94,6 +94,17 @@ def federation_status(call):
     if call.formatter in (None, "table"):
         return Report("[" + ",\n ".join(term(link) for link in links) + "]", links)
     return Rows(LINK_KEYS, links, listing=True)
+
+
+@command("start_links", "", "Starts the static shovels of a new cluster, and the links of a restored one", "Federation")
+def start_links(call):
+    state = call.api.get("/api/restore")
+    if state["role"] in ("restoring", "restored"):
+        raise Failure("the cluster is being restored; finish with 'warrenctl restore resume --links'")
+    if not state["links_held"] and not state.get("static_shovels_held"):
+        return Report("No links were waiting.", {"result": "ok"})
+    call.api.call("POST", "/api/restore/resume", {"links": True})
+    return Report("The links are starting.", {"result": "ok"})
 
 
 @command("list_link_cleanups", "[--no-table-headers]",

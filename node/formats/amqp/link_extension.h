@@ -1,8 +1,8 @@
 /* Warren's extension of AMQP 0-9-1 for shovels and federation links. node/queue/machine/link_port.h describes its effects.
  *
  * A link names itself in its client properties, which other brokers ignore. A broker that applies the extension says so
- * in the reserved field of connection.open-ok, because only then does it know its feature level for certain. There are
- * no new methods: after a basic.nack, the link resumes by repeating confirm.select. */
+ * in the reserved field of connection.open-ok, because only then does it know its feature level for certain. After
+ * a basic.nack, the link resumes by repeating confirm.select. */
 #ifndef WARREN_NODE_AMQP_LINK_EXTENSION_H
 #define WARREN_NODE_AMQP_LINK_EXTENSION_H
 
@@ -12,6 +12,18 @@
 #define AMQP_LINK_EXTENSION "warren_links"
 /* A client property: an integer other than 0 that is the same for all connections of one link. */
 #define AMQP_LINK_ID "warren_link_id"
+
+/* A client property of a link whose owner is no administrator. Its value is ignored. */
+#define AMQP_LINK_UNPRIVILEGED "warren_link_unprivileged"
+
+/* A client property of a link that can let its source park a message. The value is ignored. A broker that can do that
+ * replies with AMQP_LINK_EXTENSION_PARKING in place of AMQP_LINK_EXTENSION, and then accepts the method basic.park. */
+#define AMQP_LINK_PARKS "warren_link_parks"
+#define AMQP_LINK_EXTENSION_PARKING "warren_links parking"
+/* An AMQP 1.0 broker has this capability instead. The outcome is `modified`, with the fields of basic.park as annotations. */
+#define AMQP_LINK_PARKING_CAPABILITY "warren:parking"
+#define AMQP_LINK_PARK_DESTINATION "x-warren-park"
+#define AMQP_LINK_PARK_UNROUTABLE "x-warren-unroutable"
 
 /* A capability of an AMQP 1.0 broker: it tells a link if a refused message exceeds max-length-bytes. */
 #define AMQP_LINK_SIZE_CAPABILITY "warren:size-check"

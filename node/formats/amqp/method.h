@@ -178,6 +178,11 @@ struct amqp_basic_nack {
     uint64_t delivery_tag;
     bool multiple, requeue;
 };
+struct amqp_basic_park {
+    uint64_t delivery_tag;
+    struct slice destination; /* for people */
+    bool unroutable;          /* Otherwise the destination has rejected the message. */
+};
 struct amqp_basic_recover {
     bool requeue;
 }; /* and recover-async */
@@ -229,6 +234,7 @@ struct amqp_method {
         struct amqp_basic_ack basic_ack;
         struct amqp_basic_reject basic_reject;
         struct amqp_basic_nack basic_nack;
+        struct amqp_basic_park basic_park;
         struct amqp_basic_recover basic_recover; /* and recover-async */
         struct amqp_confirm_select confirm_select;
     };

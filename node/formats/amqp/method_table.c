@@ -158,6 +158,9 @@ static const struct amqp_method_description methods[] = {
     {AMQP_BASIC_NACK, "basic.nack", BOTH,
      FIELDS(FIELD(LONGLONG, basic_nack, delivery_tag), FIELD(BIT, basic_nack, multiple),
             FIELD(BIT, basic_nack, requeue))},
+    {AMQP_BASIC_PARK, "basic.park", CLIENT,
+     FIELDS(FIELD(LONGLONG, basic_park, delivery_tag), FIELD(SHORTSTR, basic_park, destination),
+            FIELD(BIT, basic_park, unroutable))},
 
     {AMQP_CONFIRM_SELECT, "confirm.select", CLIENT | SYNC, FIELDS(FIELD(BIT, confirm_select, no_wait))},
     {AMQP_CONFIRM_SELECT_OK, "confirm.select-ok", SERVER, NULL},

@@ -74,10 +74,9 @@ static bool check_end(struct request *r, const struct link_end *end, struct refu
         struct err err;
         const json_t *text = json_is_array(end->uris) ? json_array_get(end->uris, i) : end->uris;
         if (client_uri_parse(slice_json(text), &uri, &err)) continue;
-        if ((uri.certfile || uri.keyfile) && delegation_is_strict(r)) {
+        if ((uri.certfile || uri.keyfile) && !caller_has(r, TAG_ADMINISTRATOR)) {
             /* The node's files have no owner, so any of them may be the key of another link, or of the node. */
-            rule_refuse(why, REFUSED_ACCESS,
-                        "with strict_permissions, certfile and keyfile in a URI require the administrator tag");
+            rule_refuse(why, REFUSED_ACCESS, "certfile and keyfile in a URI require the administrator tag");
             allowed = false;
         }
         if (allowed && uri.local && !(end->is_amqp10 && client_uri_adapt_to_amqp10(&uri, &err)))
@@ -148,7 +147,7 @@ json_t *delegation_own_link(struct item_name name, json_t *value, struct slice o
 
 bool delegation_shows_secrets(struct request *r, struct slice owner)
 {
-    return !delegation_is_strict(r) || slice_equal(owner, caller_link_owner(r));
+    return r->trusted || caller_has(r, TAG_ADMINISTRATOR) || slice_equal(owner, caller_link_owner(r));
 }
 
 bool delegation_restore_secrets(struct request *r, json_t *value, const json_t *stored)

@@ -16,7 +16,7 @@ bool delegation_is_strict(const struct request *r);
  * key; those of other features pass. Returns false and fills `why` otherwise. */
 bool delegation_check_federation(const struct request *r, struct slice name, struct refusal *why);
 
-/* Returns true if the caller may see the passwords of a link that has this owner. */
+/* Returns true if the caller may see the passwords of a link that has this owner: it is that owner, or an administrator. */
 bool delegation_shows_secrets(struct request *r, struct slice owner);
 
 /* Like secrets_restore(), but only for passwords that the caller may see: whoever sets a link becomes its owner. */

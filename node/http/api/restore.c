@@ -38,7 +38,7 @@ struct progress {
     uint8_t role;
     bool is_gateway;
     bool is_filled; /* Its messages are those of a backup. */
-    bool holds_links, has_remote_links;
+    bool holds_links, holds_static_shovels, has_remote_links;
     uint32_t member_count;
     uint64_t cut; /* of the backup that is being restored, or has been */
     struct standby_status status;
@@ -50,6 +50,7 @@ static void read_progress(struct shard *s, void *arg)
     const struct topology *t = broker_topology(shard_broker(s));
     const struct site *site = topology_site(t);
     p->holds_links = internal_state_find(t, RESTORED_LINKS_ITEM) != NULL;
+    p->holds_static_shovels = internal_state_find(t, RESTORED_LINKS_NEW_ITEM) != NULL;
     p->has_remote_links = site->role == SITE_RESTORED && restored_links_has_remote(t);
     uint8_t members[64];
     p->member_count = shard_members(s, members);
@@ -80,6 +81,7 @@ static json_t *progress_json(struct http *h)
     json_put(o, "cut", cut_json(p.cut));
     json_put(o, "is_gateway", json_boolean(p.is_gateway));
     json_put(o, "links_held", json_boolean(p.holds_links));
+    json_put(o, "static_shovels_held", json_boolean(p.holds_static_shovels));
     json_put(o, "copied_bytes", json_number(p.status.copied_bytes));
     json_put(o, "copy_bytes", json_number(p.status.copy_bytes));
     json_put(o, "group_count", json_number(node_settings(h->params.node)->placement.group_count));
@@ -112,7 +114,7 @@ static bool cut_of(struct request *r, uint64_t *cut, struct answer *a)
 
 static const char not_empty[] =
     "the cluster is not empty: it holds queued, delayed or half messages, which a restore would delete. Restore into a "
-    "new cluster with links.remote = after_restore, or save them with warrenctl export_messages and purge their queues";
+    "new cluster, or save them with warrenctl export_messages and purge their queues";
 
 static bool all_refuse_clients(struct http *h, uint32_t member_count)
 {
@@ -127,8 +129,9 @@ static bool all_refuse_clients(struct http *h, uint32_t member_count)
  * Returns why the restore must not continue, or NULL. */
 static const char *find_own_messages(struct http *h, uint32_t member_count)
 {
-    bool ran_shovels = restored_links_parse_setting(h->params.config->remote_links) == REMOTE_LINKS_ON &&
-                       restore_has_remote_shovels(h);
+    enum remote_links setting = restored_links_parse_setting(h->params.config->remote_links);
+    bool may_run = setting == REMOTE_LINKS_ON || (setting == REMOTE_LINKS_AUTO && !progress_of(h).holds_static_shovels);
+    bool ran_shovels = may_run && restore_has_remote_shovels(h);
     for (uint64_t until_ms = clock_read_ms(CLOCK_MONOTONIC) + STOP_WAIT_MS;
          ran_shovels && !all_refuse_clients(h, member_count);) {
         if (clock_read_ms(CLOCK_MONOTONIC) >= until_ms || !http_pause(h, STOP_POLL_MS))
@@ -190,10 +193,10 @@ static bool may_have_remote_links(struct http *h, const struct progress *p)
     return without < p->member_count;
 }
 
-static bool hold_links(struct http *h, bool holds, struct answer *a)
+static bool hold_links(struct http *h, const char *item, bool holds, struct answer *a)
 {
     struct node_change_result result;
-    struct topology_command c = internal_state_command(RESTORED_LINKS_ITEM, holds ? "true" : NULL);
+    struct topology_command c = internal_state_command(item, holds ? "true" : NULL);
     int reply_code = node_change(h->params.node, &c, &result);
     if (!reply_code || (!holds && reply_code == 404)) return true;
     answer_error(a, 503, "service_unavailable", result.text);
@@ -212,9 +215,11 @@ void api_restore_resume(struct request *r, struct answer *a)
         return;
     }
     bool holds = !starts_links && (p.holds_links || (p.role == SITE_RESTORED && may_have_remote_links(r->http, &p)));
-    if (holds != p.holds_links && !hold_links(r->http, holds, a)) return;
+    if (holds != p.holds_links && !hold_links(r->http, RESTORED_LINKS_ITEM, holds, a)) return;
+    if (starts_links && p.holds_static_shovels && !hold_links(r->http, RESTORED_LINKS_NEW_ITEM, false, a)) return;
     /* The cluster serves already, and may have been paired since. */
-    if (starts_links && p.holds_links && p.role != SITE_RESTORED) answer_json(a, progress_json(r->http));
+    if (starts_links && (p.holds_links || p.holds_static_shovels) && p.role != SITE_RESTORED)
+        answer_json(a, progress_json(r->http));
     else carry_out(r, &request, a);
 }
 

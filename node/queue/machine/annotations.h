@@ -21,7 +21,7 @@ enum {
 
 /* Settles deliveries like COMMAND_SETTLE, and changes their messages. */
 struct command_modify {
-    uint8_t outcome;      /* SETTLE_RELEASE, SETTLE_FAIL or SETTLE_REJECT */
+    uint8_t outcome;      /* SETTLE_RELEASE, SETTLE_FAIL, SETTLE_REJECT or SETTLE_PARK */
     uint64_t first, last; /* dseqs, inclusive */
     /* The wall-clock time, in ms since 1970, before which the messages are not delivered again. It takes the place of
      * the queue's delayed retry. 0: none. */

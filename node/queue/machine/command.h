@@ -211,6 +211,7 @@ enum settle_outcome {
     SETTLE_FAIL = 3,    /* given back because something went wrong; only delayed retry tells the difference */
     SETTLE_UNSEEN = 4,  /* given back by the node: the client has never seen it, so this was no delivery */
     SETTLE_RELEASE = 5, /* given back without raising its delivery count; from level 11 on */
+    SETTLE_PARK = 6,    /* A link cannot deliver it. Only in COMMAND_MODIFY, from level 16 on. */
 };
 struct command_settle {
     uint8_t outcome;
@@ -226,6 +227,7 @@ enum {
     /* From level 12 on */
     ATTACH_TIME_LEFT = 16,    /* deliveries say when their messages expire */
     ATTACH_MQTT_SESSION = 32, /* the queue becomes that of the port's MQTT session (mqtt.h) */
+    ATTACH_SINGLE_ACTIVE = 64, /* from level 16 on: while a queue has such consumers, one of them gets all messages */
 };
 struct command_attach {
     uint64_t queue;

@@ -23,6 +23,7 @@ enum publish_exemption {
     EXEMPT_FROM_DROP_HEAD = 8,      /* A full queue refuses a link's confirmed publish, which the link then repeats. */
     EXEMPT_FROM_READDRESSING =
         16, /* A message that is packed with its origin is unpacked (node/formats/message/origin.h). */
+    EXEMPT_NOT_FROM_USER_ID = 32, /* A link's messages come from a broker that its owner may control. */
 };
 void broker_connection_exempt(struct broker_connection *c, unsigned exemptions);
 const struct backend *broker_connection_backend(struct broker_connection *c);

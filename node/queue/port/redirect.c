@@ -68,7 +68,7 @@ size_t moved_deliveries_settle(struct moved_deliveries *moved, const struct comm
     there.last = moved->first_dseq + end - 1;
     if (to->share.is_holding) to->share.is_awaited |= there.outcome != SETTLE_ACK;
     else moved->unsettled -= u64_min(moved->unsettled, end - first);
-    if (there.annotations.size || there.deliver_at_ms) {
+    if (there.annotations.size || there.deliver_at_ms || there.outcome == SETTLE_PARK) {
         command_modify_encode(port_write(to), &there);
         to->last_settlement = to->last_number;
         port_written(to);

@@ -58,7 +58,8 @@ static void make_plans(struct runner *r, const struct topology *t)
     plan_read_topology(&r->dynamic, t, r->settings->session.cluster_name);
     const char *hold = restored_links_hold_reason(t, r->remote_links);
     mark_held_links(&r->dynamic, hold);
-    mark_held_links(&r->fixed, hold);
+    for (size_t i = 0; i < r->fixed.count; i++)
+        r->fixed.items[i].hold = restored_links_static_hold_reason(t, r->remote_links, slice_str(r->fixed.items[i].text));
     sources_name_queues(&r->dynamic, r->cluster.id);
     sources_name_queues(&r->fixed, r->cluster.id);
     r->statics_listed = static_shovels_read(t, r->settings->node, &r->fixed);

@@ -4,8 +4,11 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "node/sites/links/bridge/privilege.h"
 #include "node/sites/links/federation/find.h"
 #include "node/sites/links/shovel/definition.h"
+#include "router/json.h"
+#include "router/link_owner.h"
 #include "router/registry.h"
 
 static void close_item(struct plan_item *item)
@@ -55,6 +58,7 @@ void plan_add_copy(struct plan *p, const struct plan_item *item)
     added->queue = item->queue ? mem_strdup(item->queue) : NULL;
     added->nodes = item->nodes;
     added->hold = item->hold;
+    added->privilege = item->privilege;
     added->is_cleanup = item->is_cleanup;
 }
 
@@ -98,6 +102,20 @@ void plan_read_topology(struct plan *p, const struct topology *t, const char *cl
         if (slice_is(item->name, "shovel"))
             plan_add(p, PLAN_SHOVEL, item->vhost, item->detail, slice_str(""), item->value, 0);
     federation_find(t, cluster_name, add_federation_link, p);
+    for (size_t i = 0; i < p->count; i++) {
+        char *owner = plan_item_owner(&p->items[i]);
+        p->items[i].privilege = (uint8_t)link_privilege_of(t, slice_str(owner));
+        mem_free(owner);
+    }
+}
+
+char *plan_item_owner(const struct plan_item *item)
+{
+    json_t *json = json_of(slice_str(item->text), NULL);
+    struct slice owner = link_owner(plan_is_shovel(item) ? json : json_object_get(json, "value"));
+    char *copy = mem_strndup(owner.size ? (const char *)owner.data : "", owner.size);
+    json_decref(json);
+    return copy;
 }
 
 bool plan_same(const struct plan_item *a, const struct plan_item *b)

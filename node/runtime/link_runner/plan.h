@@ -22,6 +22,7 @@ struct plan_item {
     char *progress;  /* of a shovel, as it was saved (router/shovel_progress.h); NULL: nothing was */
     uint64_t nodes;  /* that can run it, a bit each */
     const char *hold; /* A static text that says why it must not connect (restored_links.h), or NULL. */
+    uint8_t privilege; /* enum link_privilege */
     bool is_cleanup; /* It is no link, but a task that removes what one has left behind (sources.h, former_links.h). */
 };
 
@@ -44,6 +45,8 @@ uint64_t plan_item_key(const struct plan_item *item);
 bool plan_is_shovel(const struct plan_item *item);
 /* The shovels among the registry's parameters, and what its policies federate. */
 void plan_read_topology(struct plan *p, const struct topology *t, const char *cluster_name);
+/* Returns the owner of a link (router/link_owner.h), which may be empty. The caller frees it with mem_free(). */
+char *plan_item_owner(const struct plan_item *item);
 /* The same kind and names; the text may differ. */
 bool plan_same(const struct plan_item *a, const struct plan_item *b);
 /* A hash of what plan_same() compares: the same on every node and after every restart. It is a part of the

@@ -92,6 +92,9 @@ void sources_name_queues(struct plan *p, const char *cluster_id)
 }
 
 /* Returns a new list. */
+/* A record is written before the shovel has connected, so its cleanup must not log in where the shovel could not. */
+#define RECORD_PRIVILEGE "privilege"
+
 static json_t *source_uris(const struct plan_item *shovel)
 {
     json_t *definition = json_of(slice_str(shovel->text), NULL);
@@ -131,6 +134,7 @@ static void add_records_of_queue(const struct sources *s, const struct plan_item
                 json_pack("{sbsssssssO}", "static", shovel->kind == PLAN_STATIC_SHOVEL, "vhost", shovel->vhost, "name",
                           shovel->name, "queue", queue, "uri", json_array_get(uris, i));
             json_object_update(record, json_array_get(bindings, b));
+            if (shovel->privilege) json_object_set_new(record, RECORD_PRIVILEGE, json_integer(shovel->privilege));
             add_if_missing(s, record, missing);
             json_decref(record);
         }
@@ -146,7 +150,9 @@ json_t *sources_missing(const struct sources *s, const struct plan_item *shovel)
     if (!shovel->queue || !read_definition(&d, shovel)) return missing;
     shovel_progress_read(&progress, shovel->progress, &d);
     add_records_of_queue(s, shovel, shovel->queue, d.src_bindings, missing);
-    if (*progress.queues[0]) add_records_of_queue(s, shovel, progress.queues[0], d.src_bindings, missing);
+    /* The source has chosen this name, and the cleanup uses it at every address with the node's permissions. */
+    bool is_generated = !strncmp(progress.queues[0], "amq.gen", strlen("amq.gen"));
+    if (is_generated) add_records_of_queue(s, shovel, progress.queues[0], d.src_bindings, missing);
     shovel_definition_close(&d);
     return missing;
 }
@@ -256,6 +262,7 @@ void sources_plan_cleanups(const struct sources *s, enum plan_kind kind, const s
                                           slice_str(""), slice_str(text), 0);
         plan_set_entry(item, item_name);
         item->is_cleanup = true;
+        item->privilege = (uint8_t)json_integer_value(json_object_get(record, RECORD_PRIVILEGE));
         item->nodes = shovel ? shovel->nodes : UINT64_MAX;
         free(text);
         json_decref(task);

@@ -7,7 +7,6 @@
 #include "replication/sys/clock.h"
 #include "replication/sys/loop.h"
 #include "router/json.h"
-#include "router/link_owner.h"
 
 enum { SHORT_RUN_MS = 5000, UNDELIVERABLE_NOTE_MS = 10000 /* between two log lines of a link */ };
 
@@ -30,10 +29,20 @@ static unsigned exemptions_of(const struct worker *w)
     return d && shovel_is_move(d) ? EXEMPT_FROM_KEYS : 0;
 }
 
+/* This cluster has checked the user_id of its own messages, and an administrator vouches for those of another broker. */
+static bool may_forge_user_id(const struct worker *w)
+{
+    const struct bridge_end *source = &w->bridge->ends[BRIDGE_SOURCE];
+    bool is_remote = false;
+    for (size_t i = 0; i < source->uri_count; i++) is_remote |= !source->uris[i].local;
+    return is_remote && w->bridge->privilege != LINK_PRIVILEGED;
+}
+
 static void on_local(void *self, int fd)
 {
     struct worker *w = self;
-    w->host->local(w->host->self, fd, w->owner, EXEMPT_FROM_SEQUENCES | exemptions_of(w));
+    unsigned exemptions = EXEMPT_FROM_SEQUENCES | exemptions_of(w) | (may_forge_user_id(w) ? EXEMPT_NOT_FROM_USER_ID : 0);
+    w->host->local(w->host->self, fd, w->owner, exemptions);
 }
 
 static void on_connect(void *self, enum bridge_side side, struct client *client, const struct client_uri *uri)
@@ -193,15 +202,6 @@ static int open_link(struct worker *w, const struct plan_item *item, struct err 
     return plan_is_shovel(item) ? open_shovel(w, item, err) : open_federation(w, item, err);
 }
 
-static char *owner_of(const struct plan_item *item, bool federation)
-{
-    json_t *json = json_of(slice_str(item->text), NULL);
-    struct slice owner = link_owner(federation ? json_object_get(json, "value") : json);
-    char *copy = mem_strndup(owner.size ? (const char *)owner.data : "", owner.size);
-    json_decref(json);
-    return copy;
-}
-
 uint64_t worker_identity(const struct plan_item *item, const struct worker_host *host)
 {
     uint64_t seed = hash_slice(slice_str(host->cluster_id));
@@ -218,8 +218,7 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
     struct worker *w = mem_zalloc(sizeof *w);
     w->host = host;
     plan_add_copy(&w->plan, item);
-    bool federation = item->kind == PLAN_EXCHANGE_LINK || item->kind == PLAN_QUEUE_LINK;
-    w->owner = owner_of(item, federation);
+    w->owner = plan_item_owner(item);
     if (open_link(w, item, err)) {
         mem_free(w->owner);
         plan_close(&w->plan);
@@ -227,6 +226,7 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
         return NULL;
     }
     w->bridge->identity = worker_identity(item, host);
+    w->bridge->privilege = item->privilege;
     if (item->hold) bridge_finish(w->bridge, item->hold);
     w->state_noted = BRIDGE_WAITING;
     w->since_wall_s = clock_wall_ms() / 1000;
@@ -293,7 +293,7 @@ bool worker_is_unchanged(const struct worker *w, const struct plan_item *item)
 {
     const struct plan_item *own = worker_item(w);
     return worker_is(w, item) && !strcmp(own->text, item->text) && own->hold == item->hold &&
-           !strcmp(own->queue ? own->queue : "", item->queue ? item->queue : "");
+           own->privilege == item->privilege && !strcmp(own->queue ? own->queue : "", item->queue ? item->queue : "");
 }
 
 bool worker_is_done(const struct worker *w)

@@ -40,7 +40,9 @@ static void shovel_status(json_t *o, const struct worker *w)
     if (!is_static) set_text(o, "vhost", item->vhost);
     set_text(o, "name", item->name);
     set_text(o, "type", is_static ? "static" : "dynamic");
-    set_text(o, "state", l->state == BRIDGE_FLOW ? "running" : bridge_state_name(l));
+    bool lacks_route = bridge_is_running(l) && l->relay.lacks_route;
+    set_text(o, "state", lacks_route ? "unroutable" : l->state == BRIDGE_FLOW ? "running" : bridge_state_name(l));
+    if (lacks_route) set_text(o, "reason", l->relay.undeliverable.reason);
     if (!bridge_is_running(l) && l->reason[0]) set_text(o, "reason", l->reason); /* also during a retry */
     set_uri(o, "src_uri", bridge_uri(l, BRIDGE_SOURCE));
     set_uri(o, "dest_uri", bridge_uri(l, BRIDGE_DEST));
@@ -184,6 +186,8 @@ json_t *worker_status(const struct worker *w)
     json_set_u64(o, "pending", relay_pending(&l->relay));
     if (l->subscription.state != SUBSCRIPTION_NONE) json_set_u64(o, "prefetch_count", l->subscription.prefetch);
     json_set_u64(o, "undeliverable", l->relay.undeliverable.count);
-    if (l->relay.undeliverable.count) set_text(o, "undeliverable_reason", l->relay.undeliverable.reason);
+    json_set_u64(o, "parked", l->relay.undeliverable.parked);
+    if (l->relay.undeliverable.count || l->relay.undeliverable.parked)
+        set_text(o, "undeliverable_reason", l->relay.undeliverable.reason);
     return o;
 }

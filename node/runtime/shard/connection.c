@@ -425,6 +425,7 @@ static void start_session(struct connection *c)
     read_budget_watch(c->broker, acked_bytes);
     if (!c->hidden) conn_of(c->session)->planned_close = (struct conn_planned_close){close_without_access, c};
     if (c->trusted) session_trust(c->session, buf_slice(&c->owner));
+    conn_of(c->session)->principal->checks_user_id = c->exemptions & EXEMPT_NOT_FROM_USER_ID;
     if (s->alarm_reason) block(c, s->alarm_reason);
     if (!c->hidden) s->connection_count++, s->connections_opened++;
 }

@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "node/runtime/shard/client_memory.h"
+#include "node/sites/links/bridge/restored_links.h"
 #include "router/members.h"
 
 /* --- the world --- */
@@ -150,6 +151,11 @@ static void io_seed(void *self, struct buf *items)
                              .defaults = settings->vhost_defaults};
     io_random_bytes(self, seed.salt, sizeof seed.salt);
     io_random_bytes(self, seed.cluster_id, sizeof seed.cluster_id);
+    struct topology_command hold = internal_state_command(RESTORED_LINKS_NEW_ITEM, "true");
+    struct buf encoded = {0};
+    topology_command_encode(&encoded, &hold);
+    buf_put_counted(items, buf_slice(&encoded));
+    buf_close(&encoded);
     auth_seed_put(&seed, items);
 }
 

@@ -142,6 +142,7 @@ static json_t *shovel_value(const struct scenario *s, const struct edge *r, stru
     else set_text(value, place_is_exchange(to) ? "dest-exchange" : "dest-queue", to->name);
     if (r->key != NONE) set_text(value, "src-exchange-key", key_name(r->key));
     if (r->new_key != NONE && !r->to_amqp10) set_text(value, "dest-exchange-key", key_name(r->new_key));
+    if (changes.is_misrouted) set_text(value, "dest-exchange-key", "typo");
     if (changes.is_diverted) divert_shovel(value, s, r);
     if (from->kind == PLACE_STREAM && !changes.starts_next)
         json_object_set_new(value, "src-consumer-args", json_pack("{s:s}", "x-stream-offset", "first"));

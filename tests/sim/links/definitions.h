@@ -22,6 +22,7 @@ struct link_changes {
      * of a federated exchange is outranked, or has a typo in its pattern or its upstream. */
     bool is_diverted, was_diverted;
     enum policy_mistake mistake;
+    bool is_misrouted; /* A shovel has a typo in dest-exchange-key, so that its messages have no route. */
     bool starts_next; /* A shovel from a stream relies on its saved offset. */
     /* The upstream of a federated exchange is replaced by one with another name and other addresses of the same site.
      * While it `is_replacing`, both are defined, and with `overlaps` both have a link. */

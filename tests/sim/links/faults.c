@@ -90,10 +90,12 @@ static void restart_link(struct run *r, unsigned index)
     else hosts_restart_link(&r->sites[edge->site], "federation", r->scenario.places[edge->to].name, name);
 }
 
-void link_faults_restart_all(struct run *r)
+/* A fanout exchange routes any key, and an AMQP 1.0 destination makes the shovel wait. */
+static bool may_be_misrouted(const struct scenario *s, const struct edge *edge)
 {
-    for (unsigned index = 0; index < r->scenario.edge_count; index++)
-        if (r->scenario.edges[index].kind != EDGE_BINDING) restart_link(r, index);
+    enum place_kind kind = s->places[edge->to].kind;
+    return edge->kind == EDGE_SHOVEL && edge->ack_mode == ACK_ON_CONFIRM && !edge->to_amqp10 &&
+           (kind == PLACE_DIRECT || kind == PLACE_TOPIC) && s->places[edge->from].kind != PLACE_STREAM;
 }
 
 /* The mistake lasts long enough for the link to start with it. */
@@ -103,7 +105,9 @@ static void edit_link(struct run *r, struct site_operator *o, unsigned index)
     bool may_be_outranked = place_is_exchange(&r->scenario.places[edge->from]) && applies_to(r, LINK_REMOVAL, edge);
     bool may_be_replaced =
         edge->kind == EDGE_FEDERATION && place_is_exchange(&r->scenario.places[edge->from]) && !edge->is_in_set;
-    if (may_be_replaced && random_percent(&r->random, 50))
+    if (may_be_misrouted(&r->scenario, edge) && random_percent(&r->random, 70))
+        site_operator_misroute(o, index, run_soon_ms(r, 10000) + 2000);
+    else if (may_be_replaced && random_percent(&r->random, 50))
         site_operator_replace_upstream(o, index, random_percent(&r->random, 60), run_soon_ms(r, 4000));
     else if ((edge->kind == EDGE_SHOVEL || may_be_outranked) && random_percent(&r->random, 60))
         site_operator_divert(o, index, run_soon_ms(r, 2000) + 2000);

@@ -106,6 +106,7 @@ struct way {
 
     bool is_weak;   /* a link has no confirms or an AMQP 1.0 destination */
     bool reorders;  /* an AMQP 1.0 destination can accept a message after it has refused an earlier one */
+    bool may_park;  /* a shovel had no route for a while */
     bool is_shared; /* a queue has both a link and a consumer, or is federated in both directions */
 };
 
@@ -133,6 +134,7 @@ static struct way find_way(const struct model *m, struct position at, int goal)
         way.reorders |= rest.reorders || (r->to_amqp10 && may_refuse(m, r->to));
         way.is_weak |= exception_if("amqp10-destination", r->to_amqp10);
         way.forks |= rest.forks;
+        way.may_park |= rest.may_park || m->was_misrouted[r - m->scenario->edges];
         way.is_shared |= rest.is_shared || m->had_two_links[r - m->scenario->edges];
     }
     if (exits > 1 && place_is_exchange(p)) way.forks = true;
@@ -269,7 +271,7 @@ static bool check_order(struct model *m, unsigned source, unsigned place)
     const struct place *p = &m->scenario->places[place];
     struct way way = find_way(m, start_of(m, source), (int)place);
     const struct tracked *before = NULL;
-    if (!way.exists || way.is_shared || exception_if("amqp10-destination", way.reorders)) return true;
+    if (!way.exists || way.is_shared || way.may_park || exception_if("amqp10-destination", way.reorders)) return true;
     for (size_t i = 0; i < m->message_count; i++) {
         const struct tracked *message = m->messages[i];
         const struct receipt *r = message->source == source ? first_receipt(message, place) : NULL;

@@ -43,6 +43,7 @@ struct model {
     struct times disconnects[SITES_MAX]; /* a connection to this site ended */
     uint64_t reconnected_ms[PLACES_MAX]; /* when its consumer first had to subscribe again; 0: never */
     bool had_two_links[EDGES_MAX];       /* Its upstream was replaced, so two consumers may have shared its queue. */
+    bool was_misrouted[EDGES_MAX];       /* Its messages were undeliverable, so later ones may overtake them. */
     bool had_faults;                     /* other than pauses and edits */
     char finding[FINDING_SIZE];
     const struct tracked *subject, *other; /* of the finding; may be NULL */

@@ -196,7 +196,7 @@ static void change_registry(struct site_operator *o)
         struct link_state *link = &o->links[edge];
         if (!link->is_stale && site_operator_is_changing(o, edge) && o->run->now_ms >= link->resume_ms) {
             link->changes.is_paused = link->changes.is_removed = link->changes.is_diverted = false;
-            link->changes.is_replacing = false;
+            link->changes.is_replacing = link->changes.is_misrouted = false;
             mark_stale(link);
         }
         if (link->is_stale) set_link(o, edge);
@@ -206,7 +206,8 @@ static void change_registry(struct site_operator *o)
 bool site_operator_is_changing(const struct site_operator *o, unsigned edge)
 {
     return o->links[edge].is_stale || o->links[edge].changes.is_paused || o->links[edge].changes.is_removed ||
-           o->links[edge].changes.is_diverted || o->links[edge].changes.is_replacing;
+           o->links[edge].changes.is_diverted || o->links[edge].changes.is_replacing ||
+           o->links[edge].changes.is_misrouted;
 }
 
 void site_operator_pause(struct site_operator *o, unsigned edge, uint64_t until_ms)
@@ -252,6 +253,16 @@ void site_operator_divert(struct site_operator *o, unsigned edge, uint64_t until
     link->changes.mistake = (enum policy_mistake)(until_ms % POLICY_MISTAKES);
     if (o->run->scenario.edges[edge].kind == EDGE_FEDERATION) hold_link(o, edge, true);
     else link->changes.starts_next |= has_saved_offset(o, edge);
+    link->resume_ms = until_ms;
+    mark_stale(link);
+}
+
+/* All confirmed messages stay owed. */
+void site_operator_misroute(struct site_operator *o, unsigned edge, uint64_t until_ms)
+{
+    struct link_state *link = &o->links[edge];
+    if (site_operator_is_changing(o, edge)) return;
+    link->changes.is_misrouted = o->run->model.was_misrouted[edge] = true;
     link->resume_ms = until_ms;
     mark_stale(link);
 }

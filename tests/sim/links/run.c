@@ -55,6 +55,7 @@ static void tick_applications(struct site *s)
         if (scenario->places[scenario->sources[i].place].site == s->id) link_publisher_tick(r->publishers[i]);
     for (unsigned i = 0; i < scenario->place_count && r->phase > RUN_DECLARE; i++)
         if (r->consumers[i] && scenario->places[i].site == s->id) link_consumer_tick(r->consumers[i]);
+    if (r->phase >= (scenario->has_undeliverable ? RUN_COLLECT : RUN_DRAIN)) unparker_tick(&s->unparker, &s->cluster);
 }
 
 static bool faults_have_ended(struct run *r)
@@ -180,17 +181,16 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     apply_load(r);
     heal(r);
     finish_phase(r, RUN_DRAIN);
-    if (exception_if("links-restarted", r->scenario.has_undeliverable)) {
-        finish_phase(r, RUN_LIFT);
-        link_faults_restart_all(r); /* A link retries large messages late, and some not at all. */
-    }
+    if (r->scenario.has_undeliverable) finish_phase(r, RUN_LIFT);
     if (collects_at_end(&r->scenario)) finish_phase(r, RUN_COLLECT);
     if (!r->failed && !model_judge(&r->model, &tally)) run_fail(r, "%s", r->model.finding);
 
     bool passed = !r->failed;
+    unsigned parked = 0;
+    FOR_SITES(s, r) parked += (unsigned)s->unparker.sent_on;
     if (passed)
-        snprintf(text, text_size, "%u sites, %" PRIu64 " s, %u messages confirmed, %u excused, %u duplicates",
-                 r->scenario.site_count, r->now_ms / 1000, tally.confirmed, tally.excused, tally.duplicates);
+        snprintf(text, text_size, "%u sites, %" PRIu64 " s, %u messages confirmed, %u excused, %u duplicates, %u parked",
+                 r->scenario.site_count, r->now_ms / 1000, tally.confirmed, tally.excused, tally.duplicates, parked);
     else snprintf(text, text_size, "%s", r->finding);
     if (!passed) print_finding(r);
     destroy(r);

@@ -7,6 +7,7 @@
 
 #include "tests/sim/links/loop.h"
 #include "tests/sim/links/model.h"
+#include "tests/sim/links/unparker.h"
 #include "tests/sim/swarm/swarm.h"
 
 #define VHOST "v"
@@ -16,7 +17,7 @@ enum run_phase {
     RUN_LINK,    /* they set the links, and probes show when each way works */
     RUN_LOAD,    /* traffic and faults */
     RUN_DRAIN,   /* everything heals; probes must pass again, and the links must empty their sources */
-    RUN_LIFT,    /* the operators lift the size limits that make messages undeliverable */
+    RUN_LIFT,    /* the operators lift the size limits that make messages undeliverable, and send on what is parked */
     RUN_COLLECT, /* consumers take what finished shovels have left behind */
 };
 
@@ -30,6 +31,7 @@ struct site {
     struct session_settings application_session; /* with larger frames, for the headers that links have added */
     struct uv_loop_s loop;                       /* of its applications */
     struct site_operator *operator;
+    struct unparker unparker;
 };
 
 struct run {
@@ -123,6 +125,7 @@ bool site_operator_is_changing(const struct site_operator *o, unsigned edge); /*
 void site_operator_pause(struct site_operator *o, unsigned edge, uint64_t until_ms);
 void site_operator_remove(struct site_operator *o, unsigned edge, uint64_t until_ms);
 void site_operator_divert(struct site_operator *o, unsigned edge, uint64_t until_ms); /* See struct link_changes. */
+void site_operator_misroute(struct site_operator *o, unsigned edge, uint64_t until_ms); /* likewise */
 /* Defines a new upstream for a federated exchange, and deletes the old one at `until_ms`. See struct link_changes. */
 void site_operator_replace_upstream(struct site_operator *o, unsigned edge, bool overlaps, uint64_t until_ms);
 unsigned site_operator_replacements(const struct site_operator *o, unsigned edge);
@@ -133,7 +136,6 @@ void site_operator_recreate(struct site_operator *o, unsigned place);
 /* --- faults.c: of the WAN and the links; those of each cluster are the swarm's --- */
 void link_faults_init(struct run *r);
 void link_faults_tick(struct run *r);
-void link_faults_restart_all(struct run *r);
 bool link_faults_are_over(const struct run *r);
 
 /* --- status.c --- */

@@ -369,8 +369,6 @@ void scenario_draw(struct scenario *s, uint64_t seed)
         struct plan *cluster = &s->clusters[site];
         cluster->faults[FAULT_FORCED_RECOVERY] =
             !exception_if("damage-or-removal", cluster->faults[FAULT_BIT_FLIP]) && chance(d, 15);
-        if (exception_if("undeliverable-unlimited", s->has_undeliverable && plan_has_small_steps(cluster)))
-            cluster->bounds.has_small_steps = false;
         s->clock_skews_ms[site] = DRAW(&d->random, 0, 0, -CLOCK_SKEW_MS, CLOCK_SKEW_MS);
     }
     draw_migration_keys(d);

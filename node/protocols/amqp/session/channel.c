@@ -316,6 +316,9 @@ static void dispatch(struct channel *ch, const struct amqp_method *m)
     case AMQP_BASIC_RECOVER_ASYNC:
         channel_basic_recover(ch, m);
         break;
+    case AMQP_BASIC_PARK:
+        channel_acks_park(ch, &m->basic_park);
+        break;
     case AMQP_CONFIRM_SELECT:
         confirm_select(ch, m->confirm_select.no_wait);
         break;

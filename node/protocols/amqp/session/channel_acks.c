@@ -1,5 +1,6 @@
 /* Maps basic.ack, nack, reject and recover onto the channel's deliveries. */
 #include "node/protocols/amqp/session/channel_internal.h"
+#include "node/protocols/rules/link_claim.h"
 
 enum { REPLY_SUCCESS = 200 };
 
@@ -31,6 +32,25 @@ void channel_acks_settle(struct channel *ch, uint64_t tag, bool multiple, uint8_
         else channel_acks_apply(ch, e, outcome);
     }
     if (channel_tx_fits(ch)) channel_held_show(ch);
+}
+
+void channel_acks_park(struct channel *ch, const struct amqp_basic_park *park)
+{
+    const struct amqp_session *s = ch->session;
+    struct unacked_entry *e = unacked_find(&ch->deliveries.unacked, park->delivery_tag);
+    if (!s->offers_links || !link_claim_may_park(&s->principal)) {
+        channel_fail(ch, AMQP_COMMAND_INVALID, "unimplemented method");
+        return;
+    }
+    if (!e || !e->group || ch->tx.selected) {
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, "cannot park the delivery with the tag %llu",
+                     (unsigned long long)park->delivery_tag);
+        return;
+    }
+    unacked_take(&ch->deliveries.unacked, e);
+    ch->counted -= e->consumer != 0;
+    link_claim_park(&s->principal, ch->backend, e->group, e->dseq, park->unroutable, park->destination);
+    channel_held_show(ch);
 }
 
 static void requeue(struct channel *ch, struct unacked_entry *e)

@@ -101,6 +101,8 @@ void channel_confirms_flush(struct channel *ch); /* writes acks and nacks */
 /* --- channel_acks.c --- */
 /* Settles what the client names, at once or at tx.commit; 406 for an unknown tag. */
 void channel_acks_settle(struct channel *ch, uint64_t tag, bool multiple, uint8_t outcome);
+/* Handles basic.park (node/formats/amqp/link_extension.h). */
+void channel_acks_park(struct channel *ch, const struct amqp_basic_park *park);
 void channel_acks_requeue_all(struct channel *ch);
 /* Drops the unacked deliveries of cancelled log consumers if there are too many. No timeout would free them. */
 void channel_acks_forget_abandoned(struct channel *ch);

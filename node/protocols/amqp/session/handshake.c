@@ -1,5 +1,6 @@
 /* Channel 0: from the start to the open connection, and its end. */
 #include "node/protocols/amqp/session/channel_internal.h"
+#include "node/protocols/rules/link_claim.h"
 #include "router/cluster_identity.h"
 #include "router/members.h"
 
@@ -124,6 +125,11 @@ static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_con
         session_fail(s, AMQP_CONNECTION_FORCED, "%s", s->site_refusal);
         return RULE_REFUSED;
     }
+    if (link_claim_check_login(&s->principal, buf_slice(&s->client_properties), false, &refusal) != RULE_DONE) {
+        session_fail(s, refusal.code, "%s", refusal_reason(&refusal));
+        return RULE_REFUSED;
+    }
+    s->link_id = link_claim_id(&s->principal, buf_slice(&s->client_properties));
     s->offers_links = s->link_id && topology_level(access_topology(&s->principal));
     /* The extension needs the cluster's ID, which comes with the level. A node that has just started may lack both. */
     if (s->link_id && !s->offers_links && access_when_current(&s->principal, RULE_DONE) == RULE_WAIT) return RULE_WAIT;
@@ -132,6 +138,9 @@ static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_con
     if (result != RULE_DONE) return result;
     struct amqp_method m = amqp_method_of(AMQP_CONNECTION_OPEN_OK);
     if (s->offers_links) m.connection_open_ok.known_hosts = slice_str(AMQP_LINK_EXTENSION);
+    if (s->offers_links && link_claim_may_park(&s->principal) &&
+        amqp_table_find(buf_slice(&s->client_properties), AMQP_LINK_PARKS, &(struct amqp_value){0}))
+        m.connection_open_ok.known_hosts = slice_str(AMQP_LINK_EXTENSION_PARKING);
     session_handshake_send(s, &m);
     s->handshake = PHASE_OPENED;
     s->conn.phase = CONN_RUNNING;

@@ -3,6 +3,7 @@
 #include "node/formats/amqp/link_extension.h"
 #include "node/formats/amqp10/table.h"
 #include "node/protocols/amqp10/session/internal.h"
+#include "node/protocols/rules/link_claim.h"
 
 /* RabbitMQ's own clients refuse a server below 4.0, and use direct reply-to and SQL filters only from 4.2. */
 #define ANNOUNCED_VERSION "4.2.0"
@@ -130,8 +131,9 @@ static void put_properties(struct buf *out, const struct session_settings *setti
 void amqp10_send_open(struct amqp10_connection *c, bool fails)
 {
     const char *for_shovel = amqp10_shovel_id(c) ? AMQP_LINK_SIZE_CAPABILITY : NULL;
+    const char *parking = for_shovel && link_claim_may_park(&c->principal) ? AMQP_LINK_PARKING_CAPABILITY : NULL;
     const char *const offered[] = {"LINK_PAIR_V1_0",           "ANONYMOUS-RELAY", "SHARED-SUBS", "DELAYED_DELIVERY",
-                                   CAPABILITY_SOLE_CONNECTION, for_shovel,        NULL};
+                                   CAPABILITY_SOLE_CONNECTION, for_shovel,        parking,       NULL};
     const struct session_settings *settings = c->principal.settings;
     struct buf capabilities = {0}, properties = {0};
     amqp10_symbols_put(&capabilities, offered);
@@ -157,7 +159,9 @@ static enum amqp10_progress enter_vhost(struct amqp10_connection *c, const struc
     struct refusal refusal;
     if (vhost.size > TOPOLOGY_NAME_MAX)
         return amqp10_fail(c, FAULT(CONDITION_UNAUTHORIZED, "the vhost's name is too long"));
-    enum rule_result result = access_check_vhost(p, vhost, &refusal);
+    bool is_anonymous = slice_is(buf_slice(&c->mechanism), "ANONYMOUS");
+    enum rule_result result = link_claim_check_login(p, buf_slice(&c->client_properties), is_anonymous, &refusal);
+    if (result == RULE_DONE) result = access_check_vhost(p, vhost, &refusal);
     if (result == RULE_WAIT) return amqp10_wait(c);
     if (result == RULE_REFUSED) return amqp10_fail(c, FAULT(CONDITION_UNAUTHORIZED, "%s", refusal_reason(&refusal)));
     if (!conn_count(&c->conn, c->settings->connections, c->settings->connection_max))

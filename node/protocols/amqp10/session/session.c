@@ -2,6 +2,7 @@
 #include "node/formats/amqp/link_extension.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/amqp10/session/internal.h"
+#include "node/protocols/rules/link_claim.h"
 #include "router/jms.h"
 
 enum { END_TIMEOUT_MS = 5000 /* How long an end waits until the queues have taken back the unsettled messages. */ };
@@ -26,8 +27,7 @@ static struct amqp10_session *create(struct amqp10_connection *c, uint16_t numbe
 
 uint64_t amqp10_shovel_id(const struct amqp10_connection *c)
 {
-    int64_t id;
-    return amqp_table_find_integer(buf_slice(&c->client_properties), AMQP_LINK_ID, &id) ? (uint64_t)id : 0;
+    return link_claim_id(&c->principal, buf_slice(&c->client_properties));
 }
 
 /* A shovel names itself, so that its queues treat it as they treat one that speaks AMQP 0-9-1. */

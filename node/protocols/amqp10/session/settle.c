@@ -1,7 +1,9 @@
 /* Unsettled deliveries, and the outcomes that consumers give them. */
+#include "node/formats/amqp/link_extension.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/common/amqp10_delivery.h"
+#include "node/protocols/rules/link_claim.h"
 #include "node/queue/machine/annotations.h"
 #include "router/dead_letter_queue.h"
 
@@ -189,6 +191,23 @@ static struct outcome spare_dead_letter(const struct amqp10_link *link, struct o
     return o;
 }
 
+/* Returns false unless the outcome is a shovel's request to park the message (node/formats/amqp/link_extension.h). */
+static bool park(struct amqp10_session *s, struct unacked_entry *e, const struct outcome *o)
+{
+    const struct amqp10_connection *c = s->connection;
+    struct amqp10_value text, flag;
+    struct slice annotations = o->state.message_annotations;
+    if (!o->annotations.size || !amqp10_fields_find(annotations, AMQP_LINK_PARK_DESTINATION, &text)) return false;
+    if (text.type != AMQP10_STRING || text.bytes.size > UINT8_MAX || !e->group || !s->channel) return false;
+    if (!amqp10_shovel_id(c) || !link_claim_may_park(&c->principal)) return false;
+    bool is_unroutable =
+        amqp10_fields_find(annotations, AMQP_LINK_PARK_UNROUTABLE, &flag) && flag.type == AMQP10_BOOLEAN && flag.boolean;
+    deliveries_flush(&s->deliveries);
+    link_claim_park(&c->principal, s->channel, e->group, e->dseq, is_unroutable, text.bytes);
+    forget(s, e, o);
+    return true;
+}
+
 static void dispose(struct disposing *d, struct unacked_entry *e)
 {
     bool removes = d->outcome.settlement == SETTLE_ACK || d->outcome.settlement == SETTLE_REJECT;
@@ -203,7 +222,7 @@ static void dispose(struct disposing *d, struct unacked_entry *e)
     } else if (!d->is_transactional && (d->is_terminal || d->settled)) {
         d->settles_second |= ((const struct amqp10_link *)e->owner)->settles_second;
         struct outcome outcome = spare_dead_letter(e->owner, d->outcome);
-        apply(d->s, e, &outcome);
+        if (!park(d->s, e, &outcome)) apply(d->s, e, &outcome);
     } else if (d->settled) {
         apply(d->s, e, &(struct outcome){.settlement = SETTLE_RELEASE});
     }

@@ -46,7 +46,8 @@ bool command_modify_decode(struct slice payload, struct command_modify *c)
     c->last = reader_le64(&r);
     c->deliver_at_ms = reader_le64(&r);
     c->annotations = reader_bytes(&r, reader_left(&r));
-    bool is_known = c->outcome == SETTLE_RELEASE || c->outcome == SETTLE_FAIL || c->outcome == SETTLE_REJECT;
+    bool is_known = c->outcome == SETTLE_RELEASE || c->outcome == SETTLE_FAIL || c->outcome == SETTLE_REJECT ||
+                    c->outcome == SETTLE_PARK;
     return !r.failed && is_known && c->first > 0 && c->last >= c->first && annotations_are_valid(c->annotations);
 }
 

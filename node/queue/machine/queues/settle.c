@@ -2,6 +2,7 @@
 #include "base/circular.h"
 #include "node/queue/machine/annotations.h"
 #include "node/queue/machine/queues/packing.h"
+#include "node/queue/machine/queues/parking.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/queues/unacked_chunks.h"
@@ -86,6 +87,8 @@ static void settle_message(struct queue_machine *m, struct queue *q, const struc
         requeue(m, q, item, slot, outcome, effects);
     } else if (outcome == SETTLE_REJECT) {
         dead_letter(m, q, item->level, item->number, slot, DEAD_REJECTED, effects);
+    } else if (outcome == SETTLE_PARK) {
+        queue_park(m, q, item->level, item->number, slot, PARKED_REJECTED, effects);
     } else {
         q->counts.acked++;
         message_remove(m, q, queue_take(q, item->level, item->number, slot), REMOVED_ACKED);
@@ -115,6 +118,7 @@ static void settle_item(struct queue_machine *m, struct machine_port *port, cons
         if (q->fair) fair_note(q, FAIR_SETTLED, item->level, item->number, slot);
         if (q->groups) group = level_key(q->levels[item->level], item->number);
         if (outcome == SETTLE_RELEASE) record.detail = SETTLE_REQUEUE;
+        if (outcome == SETTLE_PARK) record.detail = SETTLE_REJECT;
         if (q->parts.trace) trace_by_client(m, q, port, record);
     }
     if (port->link.id && (outcome == SETTLE_REQUEUE || outcome == SETTLE_FAIL)) { /* This was no failed attempt. */
@@ -214,6 +218,7 @@ void settle_modified(struct queue_machine *m, struct machine_port *port, const s
     machine_upgrade(
         m,
         MACHINE_VERSION_ACCOUNTING); /* Only then does a manifest have a place for the annotations of a dead letter. */
+    if (c.outcome == SETTLE_PARK) machine_upgrade(m, MACHINE_VERSION_1_3);
     for (uint64_t dseq = c.first - 1; c.annotations.size && (item = unacked_next(port, &dseq)) && dseq <= c.last;) {
         struct queue *q = queue_find(m, item->queue);
         if (q) annotations_add(m, q, dedup_place(item->level, item->number), &c);

@@ -27,6 +27,7 @@ static void connect_end(struct bridge *l, enum bridge_side side)
     struct client_settings settings = client_settings_of(uri);
     settings.name = l->name;
     settings.link_id = l->identity;
+    settings.unprivileged = l->privilege != LINK_PRIVILEGED;
     settings.amqp10.address = end->address;
     settings.amqp10.receives = side == BRIDGE_SOURCE;
     settings.amqp10.settled = side == BRIDGE_SOURCE ? l->ack_mode == RELAY_NO_ACK : l->ack_mode != RELAY_ON_CONFIRM;
@@ -34,6 +35,8 @@ static void connect_end(struct bridge *l, enum bridge_side side)
     end->client = client_create(&settings, side == BRIDGE_SOURCE ? on_source : on_dest, l, l->now_ms);
     client_use_store(end->client, bridge_store(l));
     l->host->connect(l->host_self, side, end->client, uri);
+    const char *obstacle = link_privilege_obstacle((enum link_privilege)l->privilege, uri);
+    if (obstacle) client_lost(end->client, obstacle); /* The host has not had a turn to send anything. */
 }
 
 static void start(struct bridge *l)
@@ -268,6 +271,7 @@ uint64_t bridge_deadline_ms(const struct bridge *l)
     if (l->restart_step == RESTART_DRAINING) at = u64_min(at, l->drain_until_ms);
     if (l->draining) return at;
     at = u64_min(at, bridge_store_deadline_ms(l));
+    at = u64_min(at, bridge_park_deadline_ms(l));
     at = u64_min(at, subscription_deadline_ms(&l->subscription));
     if (l->taking && l->rate && !l->rate_left) at = u64_min(at, l->rate_at_ms + 1000);
     if (l->state == BRIDGE_WAITING) return u64_min(at, l->restart_at_ms);

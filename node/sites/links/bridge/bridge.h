@@ -18,6 +18,7 @@
 #define WARREN_NODE_LINKS_BRIDGE_BRIDGE_H
 
 #include "node/sites/links/bridge/lag.h"
+#include "node/sites/links/bridge/privilege.h"
 #include "node/sites/links/bridge/relay.h"
 #include "node/sites/links/bridge/subscription.h"
 #include "node/sites/links/bridge/window.h"
@@ -70,6 +71,7 @@ struct bridge {
     const struct bridge_type *type;
     const char *name;  /* of the connections, borrowed */
     uint64_t identity; /* The same wherever this link runs, and no other link's (node/formats/amqp/link_extension.h). */
+    uint8_t privilege; /* enum link_privilege */
     struct bridge_end ends[BRIDGE_SIDES];
     struct relay relay;
     struct subscription subscription;
@@ -86,6 +88,7 @@ struct bridge {
     uint64_t missing_space;              /* The link starts again only when its files have this much space. */
     bool drops_messages;                 /* The present failure returns all held messages to the source. */
     bool renews_keys;                    /* Dead letters get a new deduplication key (retry_key.h). */
+    bool never_parks;           /* It ends by itself, and must not seem complete while a message is undeliverable. */
     bool exchange_varies;       /* Each message names its own exchange at the destination. */
     bool rejected;              /* The present failure of the destination was caused by a message. */
     bool draining;              /* See bridge_drain(). */
@@ -151,7 +154,7 @@ void bridge_looked(struct bridge *l, uint64_t waiting);
 void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_method *publish, struct slice properties,
                     struct slice body);
 void bridge_drop(struct bridge *l, uint64_t delivery_tag);
-/* Leaves a message that cannot be forwarded unacknowledged at the source, and reports it. */
+/* Treats a message that cannot be forwarded as undeliverable (undeliverable.h). */
 void bridge_set_aside(struct bridge *l, uint64_t delivery_tag, const char *reason);
 /* Returns true and the offset of the oldest message that is not forwarded yet, if the source is a stream. */
 bool bridge_stream_offset(const struct bridge *l, uint64_t *offset);

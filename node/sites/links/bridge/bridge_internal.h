@@ -19,6 +19,8 @@ bool bridge_dest_event(struct bridge *l, const struct client_event *e);
 /* The parts of a turn that move messages. */
 void bridge_steer_source(struct bridge *l);
 void bridge_steer_dest(struct bridge *l);
+/* Returns when bridge_steer_source() has a message to park; UINT64_MAX: never. */
+uint64_t bridge_park_deadline_ms(const struct bridge *l);
 /* The source's connection has ended, and the held messages return to its queue. */
 void bridge_forget_source(struct bridge *l);
 

@@ -95,6 +95,12 @@ static bool source_must_wait(const struct bridge *l)
     return relay_is_full(&l->relay) || (l->rate && !l->rate_left) || dest_is_full;
 }
 
+uint64_t bridge_park_deadline_ms(const struct bridge *l)
+{
+    if (l->never_parks || l->draining || l->ack_mode == RELAY_NO_ACK || !bridge_may_forward(l)) return UINT64_MAX;
+    return client_can_park(source_of(l)) ? undeliverable_park_ms(&l->relay.undeliverable) : UINT64_MAX;
+}
+
 /* The source is read only while the link has room for its messages, and no faster than the rate allows. */
 void bridge_steer_source(struct bridge *l)
 {
@@ -104,6 +110,8 @@ void bridge_steer_source(struct bridge *l)
     }
     if (l->draining || !subscription_holds_acks(&l->subscription))
         relay_settle(&l->relay, source_of(l), BRIDGE_CHANNEL);
+    if (bridge_park_deadline_ms(l) != UINT64_MAX)
+        relay_park(&l->relay, source_of(l), BRIDGE_CHANNEL, bridge_uri(l, BRIDGE_DEST), l->now_ms);
     if (!l->draining && client_is_amqp10(source_of(l))) steer_credit(l);
     else if (!l->draining) steer_consumer(l);
     client_pause(source_of(l), bridge_awaits_store(l) || source_must_wait(l));
@@ -226,7 +234,8 @@ void bridge_drop(struct bridge *l, uint64_t delivery_tag)
 void bridge_set_aside(struct bridge *l, uint64_t delivery_tag, const char *reason)
 {
     if (bridge_has_lost_delivery(l)) return;
-    undeliverable_add(&l->relay.undeliverable, take_delivery(l, delivery_tag), NULL, reason, l->now_ms);
+    undeliverable_add(&l->relay.undeliverable, take_delivery(l, delivery_tag), NULL, UNDELIVERABLE_REJECTED, reason,
+                      l->now_ms);
 }
 
 /* --- The destination --- */
@@ -240,7 +249,7 @@ void bridge_steer_dest(struct bridge *l)
     } else if (!l->draining) {
         relay_send(&l->relay, dest_of(l), BRIDGE_CHANNEL, l->now_ms);
         undeliverable_retry(&l->relay.undeliverable, dest_of(l), BRIDGE_RETRY_CHANNEL, l->relay.hides_sequences,
-                            l->now_ms);
+                            !l->relay.in_flight, l->now_ms);
     }
 }
 
@@ -274,7 +283,8 @@ static bool on_channel_closed(struct bridge *l, const struct client_event *e)
 static void on_connection_closed(struct bridge *l, const struct client_event *e)
 {
     bool malformed = e->reply_code == AMQP_FRAME_ERROR || e->reply_code == AMQP_SYNTAX_ERROR;
-    if (!l->relay.in_flight || (!malformed && e->reply_code != AMQP_INTERNAL_ERROR)) return;
+    l->rejected = undeliverable_expects_close(&l->relay.undeliverable);
+    if (l->rejected || !l->relay.in_flight || (!malformed && e->reply_code != AMQP_INTERNAL_ERROR)) return;
     reject(l, malformed ? RELAY_CONNECTION_CLOSED : RELAY_INTERNAL_ERROR, e->text);
     l->rejected = true;
 }

@@ -93,6 +93,22 @@ void relay_settle_retried(struct relay *r, struct client *source, uint16_t chann
     acknowledge(r, source, channel, delivery_tag, false);
     r->settled++;
     r->acks++;
+    r->lacks_route = false;
+}
+
+static bool has_too_many_aside(const struct relay *r)
+{
+    const struct undeliverable *u = &r->undeliverable;
+    if (u->count >= UNDELIVERABLE_MAX || u->bytes >= UNDELIVERABLE_BYTES_MAX) return true;
+    return u->bytes > r->share && !relay_may_borrow(r);
+}
+
+void relay_park(struct relay *r, struct client *source, uint16_t channel, const struct client_uri *dest, uint64_t now_ms)
+{
+    for (uint64_t due_ms; (due_ms = undeliverable_park_ms(&r->undeliverable)) != UINT64_MAX; r->acks++) {
+        if (now_ms < due_ms && !has_too_many_aside(r)) return;
+        undeliverable_park(&r->undeliverable, source, channel, dest);
+    }
 }
 
 uint64_t relay_settleable(const struct relay *r)
@@ -141,8 +157,7 @@ bool relay_is_full(const struct relay *r)
 {
     bool may_look_ahead = !r->ordered && r->backoff_ms && r->held < RELAY_LOOKAHEAD_MAX && relay_may_borrow(r);
     if (r->share && r->held_bytes >= r->share && !may_look_ahead) return true;
-    return r->held_bytes + (r->next - r->first) * sizeof *r->entries >= RELAY_BYTES_MAX ||
-           r->undeliverable.count >= UNDELIVERABLE_MAX;
+    return r->held_bytes + (r->next - r->first) * sizeof *r->entries >= RELAY_BYTES_MAX || has_too_many_aside(r);
 }
 
 bool relay_holds_files(const struct relay *r)

@@ -10,7 +10,8 @@
  *
  * A destination rejects an unacceptable message by closing the channel, which names no message and cuts off earlier
  * confirms. So the first message of each shape (held_message.h) waits until all earlier ones are confirmed, and after a
- * close the unconfirmed messages are sent singly until one fails alone. That one is set aside (undeliverable.h).
+ * close the unconfirmed messages are sent singly until one fails alone. That one is set aside (undeliverable.h), as
+ * is a message that the destination returns because it has no route.
  *
  * Pure. Thread: its owner's. Lifetime: relay_init() .. relay_close(). */
 #ifndef WARREN_NODE_LINKS_BRIDGE_RELAY_H
@@ -77,6 +78,8 @@ struct relay {
     uint64_t shapes[RELAY_SHAPE_BITS / 64]; /* a bit for each shape that was published on this channel */
     uint64_t singly_until;                  /* Entries before this place are sent one at a time. */
     uint64_t largest_accepted;              /* body, in bytes */
+    uint64_t returned_until;                /* The returns of all publishes before this number have arrived. */
+    bool lacks_route;                       /* The last message that the destination has confirmed had no route. */
     struct undeliverable undeliverable;
 
     uint64_t progress_ms, transmitted; /* at the last sign of progress */
@@ -107,6 +110,8 @@ void relay_dropped(struct relay *r, struct delivery delivery);
 void relay_settle(struct relay *r, struct client *source, uint16_t channel);
 /* Acknowledges an undeliverable message that a retry has delivered. */
 void relay_settle_retried(struct relay *r, struct client *source, uint16_t channel, uint64_t delivery_tag);
+/* Lets the source park the undeliverable messages that are due, and those beyond the bound. The source must be able to. */
+void relay_park(struct relay *r, struct client *source, uint16_t channel, const struct client_uri *dest, uint64_t now_ms);
 /* Returns the number of forwarded messages that relay_settle() would acknowledge if `ack_allowance` let it. */
 uint64_t relay_settleable(const struct relay *r);
 /* Returns the `next_offset` of the oldest unacknowledged delivery; 0: there is none. */
@@ -123,6 +128,8 @@ bool relay_has_probe(const struct relay *r);
 void relay_send(struct relay *r, struct client *dest, uint16_t channel, uint64_t now_ms);
 /* Records basic.ack (`ok`) or basic.nack of the destination. */
 void relay_confirmed(struct relay *r, uint64_t number, bool multiple, bool ok, uint64_t now_ms);
+/* Records a basic.return, so that the message's confirm sets it aside. Returns false if no publish in flight fits. */
+bool relay_returned(struct relay *r, const struct client_event *e);
 /* The destination has answered that it will not take the publish `number`, whatever it does with the others. */
 void relay_unacceptable(struct relay *r, uint64_t number, struct slice reason, uint64_t now_ms);
 /* The destination's channel has ended. Unconfirmed messages are sent again on the next one. */

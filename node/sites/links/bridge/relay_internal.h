@@ -14,6 +14,7 @@ struct relay_entry {
     uint8_t state;                /* enum entry_state */
     uint8_t internal_errors;      /* with which the destination has answered it */
     bool was_sent;
+    bool is_returned; /* Its publish has come back without a route, and the confirm is still to follow. */
 };
 
 static inline struct relay_entry *relay_entry(const struct relay *r, uint64_t place)

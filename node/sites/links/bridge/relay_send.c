@@ -25,7 +25,8 @@ static uint64_t *flight(const struct relay *r, uint64_t number)
 /* --- Setting aside --- */
 
 /* A probe is only a second copy of a message that the source still has. */
-static void set_aside(struct relay *r, struct relay_entry *e, bool retried, const char *reason, uint64_t now_ms)
+static void set_aside(struct relay *r, struct relay_entry *e, enum undeliverable_cause cause, const char *reason,
+                      uint64_t now_ms)
 {
     char text[UNDELIVERABLE_REASON_SIZE];
     struct held_message *m = relay_release(r, e);
@@ -33,10 +34,8 @@ static void set_aside(struct relay *r, struct relay_entry *e, bool retried, cons
              (int)u64_min(m->routing_key.size, 64), (const char *)m->routing_key.data, reason);
     e->state = ENTRY_SET_ASIDE;
     r->backoff_ms = 0;
-    bool fits = r->undeliverable.bytes + m->size <= r->share || relay_may_borrow(r);
     if (!e->delivery.tag) held_message_destroy(m);
-    else if (retried && fits) undeliverable_add(&r->undeliverable, e->delivery, m, text, now_ms);
-    else undeliverable_ban(&r->undeliverable, e->delivery, m, text, now_ms);
+    else undeliverable_add(&r->undeliverable, e->delivery, m, cause, text, now_ms);
 }
 
 static bool holds_smaller(const struct relay *r, uint64_t after, size_t size)
@@ -83,7 +82,7 @@ void relay_rejected(struct relay *r, enum relay_rejection how, const char *reaso
     *flight(r, r->flight_first) = 0;
     r->in_flight = 0;
     r->singly_until = 0;
-    set_aside(r, e, how == RELAY_CHANNEL_CLOSED, reason, now_ms);
+    set_aside(r, e, how == RELAY_CHANNEL_CLOSED ? UNDELIVERABLE_REJECTED : UNDELIVERABLE_FATAL, reason, now_ms);
 }
 
 /* --- Publishing --- */
@@ -146,21 +145,22 @@ static bool send_one(struct relay *r, struct client *dest, uint16_t channel, uin
     struct held_message *m = e->message;
     if (must_wait(r, m) || client_is_full(dest) || !client_channel_is_open(dest, channel)) return false;
     if (!held_message_make_fit(m, client_properties_max(dest))) {
-        set_aside(r, e, true, "its properties exceed the destination's frame_max", now_ms);
+        set_aside(r, e, UNDELIVERABLE_REJECTED, "its properties exceed the destination's frame_max", now_ms);
         return true;
     }
     if (m->body.size > client_message_max(dest)) {
-        set_aside(r, e, true, "it exceeds the destination's max-message-size", now_ms);
+        set_aside(r, e, UNDELIVERABLE_REJECTED, "it exceeds the destination's max-message-size", now_ms);
         return true;
     }
     if (seems_too_large(r, r->send_at, now_ms)) {
-        set_aside(r, e, true, "the destination keeps refusing it, and it may exceed max-length-bytes", now_ms);
+        set_aside(r, e, UNDELIVERABLE_REJECTED, "the destination keeps refusing it, and it may exceed max-length-bytes", now_ms);
         return true;
     }
     if (r->hides_sequences) held_message_hide_sequence(m);
     uint64_t number = held_message_publish(m, dest, channel);
     r->forwarded += !e->was_sent;
     e->was_sent = true;
+    e->is_returned = false;
     if (r->mode != RELAY_ON_CONFIRM) {
         accept(r, e);
         return true;
@@ -181,9 +181,49 @@ void relay_send(struct relay *r, struct client *dest, uint16_t channel, uint64_t
 
 /* --- Confirms --- */
 
+static bool has_address_and_size(const struct held_message *m, const struct client_event *e)
+{
+    const struct amqp_basic_return *returned = &e->method->basic_return;
+    return slice_equal(m->exchange, returned->exchange) && slice_equal(m->routing_key, returned->routing_key) &&
+           m->body.size == e->body.size + (e->blocks ? e->blocks->size : 0);
+}
+
+/* A return does not name its publish, but returns keep their order, and equal messages can stand for each other. Where
+ * the broker has changed the properties or the body is in files, all that might be meant count as returned: a wrong
+ * guess then costs a duplicate, and never a message. */
+bool relay_returned(struct relay *r, const struct client_event *e)
+{
+    bool found = false;
+    uint64_t first = r->returned_until > r->flight_first ? r->returned_until : r->flight_first;
+    for (int exact = 1; exact >= 0; exact--) {
+        for (uint64_t n = first; n < r->flight_next; n++) {
+            struct relay_entry *entry = *flight(r, n) ? relay_entry(r, *flight(r, n)) : NULL;
+            if (!entry || !has_address_and_size(entry->message, e)) continue;
+            bool is_comparable = !e->blocks && !entry->message->blocks.size;
+            if (is_comparable && !slice_equal(entry->message->body, e->body)) continue;
+            if (exact && (!is_comparable || !slice_equal(entry->message->properties, e->properties))) continue;
+            found = entry->is_returned = true;
+            if (!exact) continue;
+            r->returned_until = n + 1;
+            return true;
+        }
+    }
+    return found;
+}
+
+static void on_unroutable(struct relay *r, struct relay_entry *e, uint64_t now_ms)
+{
+    char text[AMQP_SHORTSTR_MAX + sizeof "exchange '' has no route for it"];
+    struct slice exchange = e->message->exchange;
+    snprintf(text, sizeof text, "exchange '%.*s' has no route for it", (int)exchange.size, (const char *)exchange.data);
+    set_aside(r, e, UNDELIVERABLE_UNROUTABLE, text, now_ms);
+}
+
 static void on_accepted(struct relay *r, struct relay_entry *e, uint64_t now_ms)
 {
-    accept(r, e);
+    r->lacks_route = e->is_returned;
+    if (e->is_returned) on_unroutable(r, e, now_ms);
+    else accept(r, e);
     if (r->halted) return;
     r->backoff_ms = 0;
     /* One more for each confirm doubles the messages in flight with each round trip. */
@@ -238,7 +278,7 @@ void relay_unacceptable(struct relay *r, uint64_t number, struct slice reason, u
     r->in_flight--;
     if (number == r->timed) r->timed = 0;
     snprintf(text, sizeof text, "%.*s", (int)reason.size, (const char *)reason.data);
-    set_aside(r, e, true, text, now_ms);
+    set_aside(r, e, UNDELIVERABLE_REJECTED, text, now_ms);
     relay_confirmed(r, number, false, false, now_ms); /* It counts as progress, and leaves the ring. */
 }
 
@@ -248,7 +288,8 @@ void relay_forget_dest(struct relay *r)
 {
     for (uint64_t n = r->flight_first; n < r->flight_next; n++)
         if (*flight(r, n)) relay_entry(r, *flight(r, n))->state = ENTRY_WAITING;
-    r->flight_first = r->flight_next = 1;
+    r->flight_first = r->flight_next = r->returned_until = 1;
+    r->lacks_route = false;
     r->in_flight = r->timed = r->round_trip_ms = 0;
     r->in_flight_max = r->backoff_ms ? 1 : UINT64_MAX;
     r->send_at = r->first;

@@ -8,7 +8,8 @@
 enum remote_links restored_links_parse_setting(const char *value)
 {
     if (!strcmp(value, "off")) return REMOTE_LINKS_OFF;
-    return strcmp(value, "after_restore") == 0 ? REMOTE_LINKS_AFTER_RESTORE : REMOTE_LINKS_ON;
+    if (!strcmp(value, "on")) return REMOTE_LINKS_ON;
+    return strcmp(value, "after_restore") == 0 ? REMOTE_LINKS_AFTER_RESTORE : REMOTE_LINKS_AUTO;
 }
 
 const char *restored_links_hold_reason(const struct topology *t, enum remote_links setting)
@@ -32,15 +33,32 @@ static bool is_remote_uri(const json_t *text)
     return is_remote;
 }
 
+static bool has_remote_uri(const json_t *uris)
+{
+    bool found = is_remote_uri(uris);
+    for (size_t i = 0; i < json_array_size(uris) && !found; i++) found = is_remote_uri(json_array_get(uris, i));
+    return found;
+}
+
+const char *restored_links_static_hold_reason(const struct topology *t, enum remote_links setting, struct slice definition)
+{
+    const char *reason = restored_links_hold_reason(t, setting);
+    if (reason) return restored_links_is_remote(definition) ? reason : NULL;
+    bool is_new = !registry_is_seeded(t) || internal_state_find(t, RESTORED_LINKS_NEW_ITEM);
+    if (setting != REMOTE_LINKS_AUTO || !is_new) return NULL;
+    json_t *json = json_of(definition, NULL);
+    bool reads_remote = has_remote_uri(json_object_get(json, "src-uri"));
+    json_decref(json);
+    if (!reads_remote) return NULL;
+    return "static shovels have not been started in this cluster yet, because it could be a copy that would take the "
+           "original's messages; if it is not, run 'warrenctl start_links'";
+}
+
 static bool has_remote_end(const json_t *object)
 {
     static const char *const keys[] = {"src-uri", "dest-uri", "uri", "needed_at"};
-    for (size_t k = 0; k < sizeof keys / sizeof keys[0]; k++) {
-        const json_t *uris = json_object_get(object, keys[k]);
-        if (is_remote_uri(uris)) return true;
-        for (size_t i = 0; i < json_array_size(uris); i++)
-            if (is_remote_uri(json_array_get(uris, i))) return true;
-    }
+    for (size_t k = 0; k < sizeof keys / sizeof keys[0]; k++)
+        if (has_remote_uri(json_object_get(object, keys[k]))) return true;
     return false;
 }
 

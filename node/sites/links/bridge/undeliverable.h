@@ -1,7 +1,8 @@
 /* Messages that the destination will not take, set aside so that later messages can pass.
  *
  * Each stays unacknowledged at the source, so it returns to its queue when the link stops. From time to time the link
- * tries them again, one at a time and on a channel of their own, because the cause may have been removed.
+ * tries them again, one at a time and on a channel of their own, because the cause may have been removed. A source that
+ * can park messages is told to park those that keep failing. At any other source, the link waits when it has too many.
  *
  * Pure. Thread: its bridge's. Lifetime: a zeroed struct .. undeliverable_close(). */
 #ifndef WARREN_NODE_LINKS_BRIDGE_UNDELIVERABLE_H
@@ -10,8 +11,9 @@
 #include "node/sites/links/bridge/held_message.h"
 
 enum {
-    UNDELIVERABLE_MAX = 65536,          /* From here on the link stops reading from its source. */
-    UNDELIVERABLE_BYTES_MAX = 16 << 20, /* of copies. A message without one is tried again only after a restart. */
+    UNDELIVERABLE_MAX = 65536,          /* From here on the link parks the oldest, or stops reading from its source. */
+    UNDELIVERABLE_BYTES_MAX = 16 << 20, /* the same for the size of their copies */
+    UNDELIVERABLE_PARK_MS = 10000,      /* of retries, until a message is parked */
     UNDELIVERABLE_RETRY_MIN_MS = 1000,  /* between two rounds of retries; doubles with each round */
     UNDELIVERABLE_RETRY_MAX_MS = 60000,
     UNDELIVERABLE_REASON_SIZE = 400,
@@ -21,6 +23,12 @@ enum {
 struct delivery {
     uint64_t tag;
     uint64_t next_offset; /* its offset in a stream, plus one; 0: it has none */
+};
+
+enum undeliverable_cause {
+    UNDELIVERABLE_REJECTED,
+    UNDELIVERABLE_UNROUTABLE,
+    UNDELIVERABLE_FATAL, /* It makes the destination close the connection, so it is retried only while the link is idle. */
 };
 
 struct undeliverable_item;
@@ -33,24 +41,31 @@ struct undeliverable {
     uint64_t total;       /* ever added */
     bool in_flight;       /* The item after `tried` is published. */
     bool returned;        /* It came back as unroutable. */
-    uint64_t round_bytes; /* published in this round */
+    uint64_t parked;      /* ever */
+    uint64_t round_ms;    /* when this round began */
     uint64_t backoff_ms, retry_ms;
     char reason[UNDELIVERABLE_REASON_SIZE]; /* of the newest item */
 };
 
-/* Forgets all messages, because the source's connection has ended. Keeps `total`. */
+/* Forgets all messages, because the source's connection has ended. Keeps `total`, `parked` and `reason`. */
 void undeliverable_close(struct undeliverable *u);
 
 /* Sets a message aside and takes it over. `message` is NULL if there is nothing to retry. */
 void undeliverable_add(struct undeliverable *u, struct delivery delivery, struct held_message *message,
-                       const char *reason, uint64_t now_ms);
-/* The same for a message that is not sent again: it makes the destination close the connection, or memory is short. */
-void undeliverable_ban(struct undeliverable *u, struct delivery delivery, struct held_message *message,
-                       const char *reason, uint64_t now_ms);
+                       enum undeliverable_cause cause, const char *reason, uint64_t now_ms);
 
-/* Publishes the next message if a retry is due. For `hide_sequences`, see held_message_hide_sequence(). */
+/* Returns when the oldest message is due to be parked, or UINT64_MAX if it cannot be: there is none, it is being retried,
+ * or it comes from a stream, which keeps it anyway. */
+uint64_t undeliverable_park_ms(const struct undeliverable *u);
+/* Tells the source to park the oldest message, and forgets it. undeliverable_park_ms() must allow that. */
+void undeliverable_park(struct undeliverable *u, struct client *source, uint16_t channel, const struct client_uri *dest);
+
+/* Publishes the next message if a retry is due. For `hide_sequences`, see held_message_hide_sequence(). `is_idle`
+ * says that the link has nothing else in flight. */
 void undeliverable_retry(struct undeliverable *u, struct client *dest, uint16_t channel, bool hide_sequences,
-                         uint64_t now_ms);
+                         bool is_idle, uint64_t now_ms);
+/* Returns true while a message with the cause UNDELIVERABLE_FATAL is being retried. */
+bool undeliverable_expects_close(const struct undeliverable *u);
 /* Takes an event of the retry channel. Returns true if a message is delivered; the caller then acknowledges `*tag`. */
 bool undeliverable_event(struct undeliverable *u, const struct client_event *e, uint64_t *tag);
 /* The destination's connection has ended. */

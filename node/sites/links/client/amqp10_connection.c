@@ -101,7 +101,8 @@ static void send_open(struct client *c)
     put_property(&properties, "connection_name", c->name);
     amqp10_put_symbol(&properties, slice_str(AMQP_LINK_ID));
     amqp10_put_integer(&properties, (int64_t)c->link_id);
-    amqp10_close(&properties, at, 6);
+    if (c->unprivileged) put_property(&properties, AMQP_LINK_UNPRIVILEGED, "true");
+    amqp10_close(&properties, at, c->unprivileged ? 8 : 6);
     c->heartbeat_s = (uint16_t)(c->heartbeat_wanted_s < 0 ? CLIENT_HEARTBEAT_S : c->heartbeat_wanted_s);
     struct amqp10_open open = {.container_id = slice_str(a->container_id),
                                .hostname = slice_str(a->hostname),
@@ -131,6 +132,7 @@ static void on_open(struct client *c, const struct amqp10_open *open)
         amqp_table_put_string(&c->server_properties, "information", information.bytes);
     if (amqp10_symbols_have(open->offered_capabilities, AMQP_LINK_SIZE_CAPABILITY))
         amqp_table_put_bool(&c->server_properties, AMQP_LINK_SIZE_CAPABILITY, true);
+    c->can_park = amqp10_symbols_have(open->offered_capabilities, AMQP_LINK_PARKING_CAPABILITY);
     struct amqp10_begin begin = {
         .incoming_window = CLIENT10_WINDOW, .outgoing_window = CLIENT10_WINDOW, .handle_max = UINT8_MAX};
     client10_put(c, &(struct amqp10_performative){.code = AMQP10_BEGIN, .begin = begin});

@@ -246,6 +246,23 @@ bool client10_is_receiving_blocks(const struct client *c)
     return false;
 }
 
+void client10_park(struct client *c, const struct amqp_basic_park *park)
+{
+    struct buf annotations = {0}, state = {0};
+    size_t map = amqp10_open_map(&annotations);
+    amqp10_put_symbol(&annotations, slice_str(AMQP_LINK_PARK_DESTINATION));
+    amqp10_put_string(&annotations, park->destination);
+    amqp10_put_symbol(&annotations, slice_str(AMQP_LINK_PARK_UNROUTABLE));
+    amqp10_put_boolean(&annotations, park->unroutable);
+    amqp10_close(&annotations, map, 4);
+    amqp10_state_put(&state, &(struct amqp10_state){.code = AMQP10_MODIFIED, .message_annotations = buf_slice(&annotations)});
+    struct amqp10_disposition disposition = {
+        .is_receiver = true, .first = (uint32_t)park->delivery_tag, .settled = true, .state = buf_slice(&state)};
+    client10_put(c, &(struct amqp10_performative){.code = AMQP10_DISPOSITION, .disposition = disposition});
+    buf_close(&annotations);
+    buf_close(&state);
+}
+
 void client10_accept(struct client *c, uint64_t tag, bool multiple)
 {
     static const uint8_t accepted[] = {0x00, 0x53, AMQP10_ACCEPTED, 0x45}; /* The descriptor, and an empty list. */

@@ -145,6 +145,21 @@ void client_nack(struct client *c, uint16_t channel, uint64_t delivery_tag, bool
     client_send(c, channel, &m, 0);
 }
 
+bool client_can_park(const struct client *c)
+{
+    return c->can_park;
+}
+
+void client_park(struct client *c, uint16_t channel, uint64_t delivery_tag, bool is_unroutable, struct slice destination)
+{
+    CHECK(c->can_park);
+    struct amqp_method m = amqp_method_of(AMQP_BASIC_PARK);
+    if (destination.size > AMQP_SHORTSTR_MAX) destination.size = AMQP_SHORTSTR_MAX;
+    m.basic_park = (struct amqp_basic_park){delivery_tag, destination, is_unroutable};
+    if (c->amqp10 && client_channel_is_open(c, channel)) client10_park(c, &m.basic_park);
+    else client_send(c, channel, &m, 0);
+}
+
 /* --- in --- */
 
 static bool answers(unsigned answer, unsigned request)

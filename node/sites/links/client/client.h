@@ -49,6 +49,7 @@ struct client_settings { /* strings are copied */
     const char *name;    /* connection_name */
     uint64_t link_id;    /* node/formats/amqp/link_extension.h; 0: the client is no link */
     bool local;          /* The server is this very node. */
+    bool unprivileged;   /* AMQP_LINK_UNPRIVILEGED */
     struct client_amqp10 amqp10;
 };
 
@@ -162,6 +163,10 @@ uint64_t client_publish(struct client *c, uint16_t channel, const struct amqp_me
                         struct slice body);
 void client_ack(struct client *c, uint16_t channel, uint64_t delivery_tag, bool multiple);
 void client_nack(struct client *c, uint16_t channel, uint64_t delivery_tag, bool requeue);
+/* Returns true if the server parks a delivery of an ordinary queue on request. It is known once the client is open. */
+bool client_can_park(const struct client *c);
+/* Makes that request, in either protocol. `destination` is ASCII text for people, and is shortened to fit. */
+void client_park(struct client *c, uint16_t channel, uint64_t delivery_tag, bool is_unroutable, struct slice destination);
 
 /* --- large messages (block_queue.h) --- */
 /* Lets the client receive large messages as blocks of `store`, which must outlive it, or may be NULL. */

@@ -59,8 +59,8 @@ struct client {
     uint16_t heartbeat_s;
     uint32_t beat_ms; /* between two heartbeats that we send; 0: none */
     uint8_t phase;    /* enum client_phase */
-    bool paused, blocked, local, link_extension;
-    bool was_full;
+    bool paused, blocked, local, unprivileged, link_extension;
+    bool can_park, was_full;
     size_t buffer_bytes; /* client_limit_buffers() */
     bool in_input;
     uint64_t now_ms, deadline_ms; /* deadline: of the handshake or of close-ok */
@@ -133,5 +133,6 @@ bool client10_is_full(const struct client *c);    /* The next one would have to 
 bool client10_is_receiving_blocks(const struct client *c);
 bool client10_holds_files(const struct client *c);
 void client10_accept(struct client *c, uint64_t tag, bool multiple);
+void client10_park(struct client *c, const struct amqp_basic_park *park);
 
 #endif

@@ -30,6 +30,7 @@ struct client *client_create(const struct client_settings *s, client_event_cb ev
     c->name = mem_strdup(s->name ? s->name : "");
     c->link_id = s->link_id;
     c->local = s->local;
+    c->unprivileged = s->unprivileged;
     c->mechanisms = s->mechanisms;
     c->heartbeat_wanted_s = s->heartbeat_s;
     c->channel_max = s->channel_max;
@@ -335,7 +336,8 @@ void client_connection_method(struct client *c, const struct amqp_method *m)
         return;
     case AMQP_CONNECTION_OPEN_OK:
         if (c->phase != CLIENT_PHASE_OPEN_OK) break;
-        c->link_extension = slice_is(m->connection_open_ok.known_hosts, AMQP_LINK_EXTENSION);
+        c->can_park = slice_is(m->connection_open_ok.known_hosts, AMQP_LINK_EXTENSION_PARKING);
+        c->link_extension = c->can_park || slice_is(m->connection_open_ok.known_hosts, AMQP_LINK_EXTENSION);
         client_on_running(c);
         return;
     case AMQP_CONNECTION_BLOCKED:

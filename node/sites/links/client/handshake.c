@@ -47,6 +47,8 @@ static void put_properties(struct buf *b, const struct client *c)
     amqp_table_put_string(b, "information", slice_str("Warren shovel and federation client"));
     amqp_table_put_string(b, "connection_name", slice_str(c->name));
     if (c->link_id) amqp_table_put_integer(b, AMQP_LINK_ID, (int64_t)c->link_id);
+    if (c->unprivileged) amqp_table_put_bool(b, AMQP_LINK_UNPRIVILEGED, true);
+    if (c->link_id) amqp_table_put_bool(b, AMQP_LINK_PARKS, true);
     size_t at = amqp_table_open_table(b, "capabilities");
     for (size_t i = 0; i < sizeof capabilities / sizeof capabilities[0]; i++)
         amqp_table_put_bool(b, capabilities[i], true);

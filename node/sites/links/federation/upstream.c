@@ -3,7 +3,7 @@
 #include <stddef.h>
 
 #include "base/mem.h"
-#include "node/access/auth/owner.h"
+#include "node/sites/links/bridge/privilege.h"
 #include "router/json.h"
 #include "router/link_owner.h"
 #include "router/pattern.h"
@@ -170,15 +170,7 @@ static json_t *parameter(const struct search *s, const char *component, struct s
 
 static bool is_administrator(const struct topology *t, struct slice user)
 {
-    enum auth_backend_kind realm;
-    if (auth_split_owner(user, &user, &realm) && realm != AUTH_BACKEND_INTERNAL) return false;
-    const struct registry_item *item = registry_find(t, REGISTRY_USER, (struct slice){0}, user, (struct slice){0});
-    json_t *value = item ? json_of(item->value, NULL) : NULL, *tag;
-    bool found = false;
-    size_t i;
-    json_array_foreach(json_object_get(value, "tags"), i, tag) found |= !strcmp(json_string_value(tag), "administrator");
-    json_decref(value);
-    return found;
+    return user.size && link_privilege_of(t, user) == LINK_PRIVILEGED;
 }
 
 /* The owner of a set owns its links. An administrator's set is the exception: it must not lend its permissions to an

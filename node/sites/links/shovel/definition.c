@@ -51,6 +51,7 @@ static const struct json_key keys[] = {
     {"dest-add-deduplication", JSON_KIND_BOOLEAN, false, AT(add_deduplication)},
     {"dest-preserve", JSON_KIND_BOOLEAN, false, AT(dest_preserve)},
     {"dest-await-consumer", JSON_KIND_BOOLEAN, false, AT(dest_await_consumer)},
+    {"dest-discard-unroutable", JSON_KIND_BOOLEAN, false, AT(dest_discard_unroutable)},
     {"src-declarations", JSON_KIND_CHECKED},
     {"dest-declarations", JSON_KIND_CHECKED},
     {"ack-mode", JSON_KIND_ENUM, false, AT(ack_mode), ack_modes},
@@ -147,6 +148,8 @@ static int check(struct shovel_definition *d, struct err *err)
     if (d->dest_queue && d->dest_exchange) return invalid(err, "Cannot specify 'dest-exchange' and 'dest-queue'");
     if ((d->dest_preserve || d->dest_await_consumer) && (d->src_address || !d->dest_queue || !*d->dest_queue))
         return invalid(err, "dest-preserve and dest-await-consumer require 'dest-queue' and an AMQP 0-9-1 source");
+    if (d->dest_discard_unroutable && (d->dest_address || (d->dest_queue && *d->dest_queue)))
+        return invalid(err, "dest-discard-unroutable requires an exchange as the destination, and AMQP 0-9-1");
     if (d->delete_after == SHOVEL_COUNT && !strcmp(ack_modes[d->ack_mode], "no-ack"))
         return invalid(err, "Cannot specify 'no-ack' and numerical 'delete-after'");
     char *const names[] = {d->src_queue,  d->src_exchange,  d->src_exchange_key, d->src_consumer_name,

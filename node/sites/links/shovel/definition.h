@@ -19,7 +19,7 @@ struct shovel_definition {
     struct buf src_queue_args, src_consumer_args, dest_queue_args; /* field tables */
     bool src_predeclared, dest_predeclared, paused;
     bool add_forward_headers, add_timestamp_header, add_deduplication;
-    bool dest_preserve, dest_await_consumer;
+    bool dest_preserve, dest_await_consumer, dest_discard_unroutable;
     bool prefetch_given; /* Otherwise `prefetch` is only the initial window. */
     int64_t prefetch, reconnect_delay_s;
     int64_t rate;                                        /* messages a second; 0: no limit */

@@ -161,6 +161,7 @@ struct shovel *shovel_create(struct shovel_definition *definition, const struct 
     /* shovel_translate() renews the keys that it adds, and those for an AMQP 1.0 destination. */
     s->bridge.renews_keys = !s->definition.add_deduplication && !s->definition.dest_address && !s->packs_origin &&
                             !shovel_is_move(&s->definition);
+    s->bridge.never_parks = s->definition.delete_after != SHOVEL_NEVER || s->definition.delete_after_duration_s;
     s->bridge.may_be_stream = true;
     stream_source_init(&s->bridge.stream, buf_slice(&s->definition.src_consumer_args));
     s->remaining = s->remaining_settled = UINT64_MAX;
@@ -518,11 +519,18 @@ static void forward(struct shovel *s, const struct client_event *e)
     }
     m.basic_publish.exchange = message.exchange;
     m.basic_publish.routing_key = message.routing_key;
-    /* A queue that was named and is gone must not swallow messages: the return ends the link
-     * before the confirm comes. */
-    m.basic_publish.mandatory = d->dest_queue && *d->dest_queue && s->bridge.ack_mode == RELAY_ON_CONFIRM;
+    m.basic_publish.mandatory = !d->dest_discard_unroutable && s->bridge.ack_mode == RELAY_ON_CONFIRM;
     bridge_forward(&s->bridge, tag, &m, message.properties, message.body);
     if (e->blocks || e->body.size > LINK_BLOCK_BYTES) shovel_translation_close(&s->translation);
+}
+
+/* A failure ends the link before the confirm comes. The next start declares a missing queue again. */
+static void on_returned(struct shovel *s, const struct client_event *e)
+{
+    const char *queue = s->definition.dest_queue;
+    if (queue && *queue) bridge_fail(&s->bridge, "destination: the queue %s no longer exists", queue);
+    else if (!relay_returned(&s->bridge.relay, e))
+        bridge_fail(&s->bridge, "destination: it has returned a message that the shovel does not recognise");
 }
 
 static void on_event(struct bridge *l, enum bridge_side side, const struct client_event *e)
@@ -544,7 +552,7 @@ static void on_event(struct bridge *l, enum bridge_side side, const struct clien
         on_channel_closed(s, side, e);
         break;
     case CLIENT_EVENT_RETURNED:
-        bridge_fail(l, "destination: the queue %s no longer exists", s->definition.dest_queue);
+        on_returned(s, e);
         break;
     case CLIENT_EVENT_CANCELLED:
         bridge_fail(l, "source: the consumer was cancelled; the queue may have been deleted");

@@ -93,7 +93,7 @@ static void every_method_survives_a_round_trip(void **state)
         amqp_method_print(&text, &m);
         assert_true(b.size == 4 || amqp_method_decode(slice_of(b.data, b.size - 1), &back) == AMQP_FRAME_ERROR);
     }
-    assert_int_equal(count, 66);
+    assert_int_equal(count, 67);
     buf_close(&text);
     buf_close(&again);
     buf_close(&b);

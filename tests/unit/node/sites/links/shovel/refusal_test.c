@@ -86,7 +86,9 @@ static void a_source_that_does_not_count_returns_gets_its_messages_back(void **s
     open_scene(&s, SIMPLE);
     upgrade(&s, BRIDGE_SOURCE);
     two_pump(&s.two);
-    assert_true(two_asked(&s.two, BRIDGE_SOURCE, "link 1"));
+    const char *line = "";
+    while (strncmp(line, "link ", 5) != 0) assert_true(*(line = harness_asked(&s.two.brokers[BRIDGE_SOURCE])));
+    assert_null(strstr(line, "ordered"));
     start_scene(&s);
     deliver_letters(&s, "ab");
     two_cut(&s.two, BRIDGE_DEST);

@@ -140,7 +140,7 @@ static inline const char *traffic(struct scene *s, enum bridge_side side)
         else if (!strncmp(line, "settle group=1 ", 15)) word = line + 15;
         else if (!strncmp(line, "attach ", 7)) word = "consume";
         else if (!strncmp(line, "detach ", 7)) word = "cancel";
-        else if (!strcmp(line, "link 1 ordered")) word = "resume";
+        else if (!strncmp(line, "link ", 5) && strstr(line, " ordered")) word = "resume";
         if (word && size < sizeof text)
             size += (size_t)snprintf(text + size, sizeof text - size, "%s%s", size ? ", " : "", word);
     }

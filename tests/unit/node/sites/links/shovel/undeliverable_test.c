@@ -122,7 +122,7 @@ static void added_headers_do_not_stop_a_message(void **state)
     }
 }
 
-static void a_message_that_closes_the_connection_is_not_sent_again(void **state)
+static void a_message_that_closes_the_connection_holds_up_no_other(void **state)
 {
     (void)state;
     struct scene s;
@@ -132,7 +132,8 @@ static void a_message_that_closes_the_connection_is_not_sent_again(void **state)
     for (int i = 0; i < 5; i++) two_wait(&s.two, 1000);
     source_got(&s, "2..2 ack");
     assert_int_equal(s.bridge->relay.undeliverable.count, 1);
-    assert_int_equal(s.two.connects[BRIDGE_DEST], 3);
+    assert_true(s.two.connects[BRIDGE_DEST] > 3); /* It is retried without a restart. */
+    assert_int_equal(s.two.connects[BRIDGE_SOURCE], 1);
     close_scene(&s);
 }
 
@@ -217,7 +218,7 @@ int main(void)
         cmocka_unit_test(undeliverable_messages_do_not_use_up_the_prefetch),
         cmocka_unit_test(a_missing_exchange_fails_the_link_if_all_messages_go_there),
         cmocka_unit_test(added_headers_do_not_stop_a_message),
-        cmocka_unit_test(a_message_that_closes_the_connection_is_not_sent_again),
+        cmocka_unit_test(a_message_that_closes_the_connection_holds_up_no_other),
         cmocka_unit_test(an_unusually_large_message_that_is_always_refused_lets_the_others_pass),
         cmocka_unit_test(a_link_with_prefetch_1_looks_past_large_messages_that_are_always_refused),
         cmocka_unit_test(sequences_are_hidden_from_a_warren_that_would_check_them),
