@@ -79,15 +79,6 @@ static bool any_group_may_be_lost(const struct search *s, uint64_t from_ms)
     return exception_if("group-recreated", history_has(s->h, EVENT_RECREATION, 0, from_ms, NEVER));
 }
 
-/* As in RabbitMQ, a queue whose messages are all unacked counts as empty. */
-static bool may_be_deleted_while_unacked(const struct history *h, struct place place)
-{
-    FOR_EVENTS(e, h, EVENT_DELETE_IF_EMPTY, place.queue, place.at_ms, NEVER)
-        if (history_has(h, EVENT_SUBSCRIPTION, place.queue, later(e->from_ms, place.at_ms), e->until_ms))
-            return exception_if("if-empty", true);
-    return false;
-}
-
 /* A delivery that no client saw is returned when its subscription ends, or when a fault makes the broker end it. */
 static unsigned most_returns(const struct history *h, struct place place)
 {
@@ -357,7 +348,6 @@ static bool leaves_queue_entered_at(struct search *s, struct place place, uint64
     if (is_delivered(s, place) || may_be_deleted(s, place.queue, place.at_ms)) return true;
     FOR_EVENTS(e, s->h, EVENT_PURGE, place.queue, place.at_ms, NEVER)
         if (event_selects(e, s->message)) return true;
-    if (may_be_deleted_while_unacked(s->h, place)) return true;
     if (was_tried(s, place)) return false;
 
     size_t tried_before = s->tried_count;
@@ -398,7 +388,6 @@ static bool explain_delivery(struct search *s, const struct delivery *d)
     }
     if (d->outcome != REJECTED) return leaves_queue_entered_at(s, place, m->sent_ms);
     if (is_dead_lettered(s, place, true, history_settled_ms(s->h, later(d->settled_ms, d->committed_ms)))) return true;
-    if (may_be_deleted_while_unacked(s->h, place)) return true;
     return !model_settlement_is_certain(s->h, d) && leaves_queue_entered_at(s, place, m->sent_ms);
 }
 

@@ -25,8 +25,8 @@ static uint64_t use_id(struct topology *t, const char *name, bool stays)
 static void the_oldest_range_is_kept_from_level_16_on(void **state)
 {
     (void)state;
-    for (uint16_t level = LEVEL_OF_VERSION_1_2; level <= LEVEL_OF_VERSION_1_3; level++) {
-        struct topology *t = create_at(level);
+    for (int level = LEVEL_OF_VERSION_1_2; level <= LEVEL_OF_VERSION_1_3; level++) {
+        struct topology *t = create_at((uint16_t)level);
         uint64_t lost = topology_last_queue_id(t) + 1;
         accepted(t, skipped_ids_command(1, 0));
         uint64_t alive = use_id(t, "alive", true);
