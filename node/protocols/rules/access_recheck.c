@@ -21,6 +21,7 @@ struct access_recheck {
     struct refusal *refusal;
     bool refused;    /* `refusal` says why. */
     bool incomplete; /* A reply is outstanding. */
+    bool repeats;    /* Unlike after an incomplete check, expired replies do not count in the next one. */
 };
 
 /* Takes the reply to the principal's last query. A failure of the backend revokes nothing, so it counts as AUTH_YES. */
@@ -100,7 +101,7 @@ const struct refusal *access_recheck_take_refusal(struct access_recheck *r)
 
 void access_recheck_repeat(struct access_recheck *r)
 {
-    r->incomplete = true;
+    r->repeats = true;
 }
 
 /* --- Exclusive queues. Only their connection can bind them, so each binding is a use of its permissions. --- */
@@ -181,6 +182,7 @@ enum rule_result access_recheck(struct principal *p, uint64_t now_ms, struct ref
     } else {
         p->recheck_began_ms = 0;
         p->recheck_at_ms = is_checked_regularly(p) ? now_ms + interval_ms(p) : 0;
+        if (r.repeats) p->recheck_at_ms = now_ms + POLL_MS;
     }
     if (!r.refused) return RULE_DONE;
     p->grants_digest = 0; /* A close that lets the last replies through asks again, and must get the same refusal. */

@@ -49,7 +49,7 @@ static void list_consumer(const struct amqp10_link *link, struct access_recheck 
 static void list_consumers(void *connection, struct access_recheck *recheck)
 {
     struct amqp10_connection *c = connection;
-    if (c->request.step) access_recheck_repeat(recheck);
+    if (c->request.begun) access_recheck_repeat(recheck);
     LIST_FOR(&c->turns, turn) {
         struct amqp10_link *link;
         uint64_t id;
