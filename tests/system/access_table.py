@@ -3,12 +3,14 @@
 A case is a user of USERS and a row of TABLE. The row names the users who are allowed; all others must be refused. A row has one
 form of its operation for each protocol that can express it. Every route of node/http/route_table.c needs a row.
 
+The same rows show that nobody learns anything of another tenant (second_tenant.py).
+
 Over HTTP a user without a tag is always refused. Names in braces are filled in from NAMES.
 """
 
 import typing
 
-TEAM, OTHER, NOTHING = r"^(team|mqtt-subscription-team|amq\.default$)", "^other", "^$"
+TEAM, OTHER, NOTHING = r"^(team|mqtt-subscription-team|amq\.default$|amq\.rabbitmq\.)", "^other", "^$"
 
 
 class User(typing.NamedTuple):
@@ -57,7 +59,7 @@ class Row(typing.NamedTuple):
     stomp: tuple[str, dict[str, str]] | None = None     # command and headers
     amqp10: tuple[typing.Any, ...] | None = None        # "send" or "receive" and an address, or a management request
     mqtt: tuple[str, str] | None = None                 # an action and the beginning of the client ID; the exchange is team.topic
-    kafka: tuple[str, ...] | None = None                # a method of kafka_requests.Connection, and its arguments
+    kafka: tuple[typing.Any, ...] | None = None         # a method of kafka_requests.Connection, and its arguments
     succeeds: bool = True       # False: the request names nothing that exists, so that it changes nothing; it only must not be refused
     public: bool = False        # no login is needed
 
@@ -88,6 +90,34 @@ GET = {"count": 1, "ackmode": "ack_requeue_true", "encoding": "auto"}
 MESSAGE = {"routing_key": "k", "properties": {}, "payload": "x", "payload_encoding": "string"}
 BINDING = {"queue": "{q}", "exchange": "{x}", "routing_key": "k"}
 LOCAL = "amqp:///{v}"
+
+
+def short(text: str) -> str:
+    """Kafka's string, in hexadecimal."""
+    return f"{len(text):04x}{text.encode().hex()}"
+
+
+def compact(text: str) -> str:
+    return f"{len(text) + 1:02x}{text.encode().hex()}"
+
+
+# Kafka's requests that list or describe, with their key, version and body. Each asks for everything, or for the team's objects.
+KAFKA_LISTINGS = {
+    "Metadata": (3, 1, "ffffffff"),
+    "ListOffsets": (2, 1, "ffffffff 00000001" + short("team.stream") + "00000001 00000000 ffffffffffffffff"),
+    "OffsetFetch": (9, 2, short("team.group") + "ffffffff"),
+    "DescribeGroups": (15, 0, "00000001" + short("team.group")),
+    "ListGroups": (16, 0, ""),
+    "DescribeAcls": (29, 0, "01 ffff ffff ffff 01 01"),
+    "DescribeConfigs": (32, 0, "00000001 02" + short("team.stream") + "ffffffff"),
+    "DescribeLogDirs": (35, 0, "ffffffff"),
+    "ListPartitionReassignments": (46, 0, "00 00000000 00 00"),
+    "DescribeClientQuotas": (48, 0, "00000000 00"),
+    "DescribeCluster": (60, 0, "00 00 00"),
+    "DescribeProducers": (61, 0, "00 02" + compact("team.stream") + "02 00000000 00 00"),
+    "DescribeTransactions": (65, 0, "00 02" + compact("team.transaction") + "00"),
+    "ListTransactions": (66, 0, "00 01 01 00"),
+}
 
 TABLE = [
     # Vhosts, queues, exchanges and messages: permissions decide, whatever the tag and the protocol.
@@ -127,6 +157,7 @@ TABLE = [
     Row(READ, kafka=("fetch", "{s}")),
     Row(READ, kafka=("commit", "{s}", "team.group")),
     Row(frozenset(), kafka=("commit", "{s}", "other.group")),
+    *(Row(MEMBERS, kafka=("ask_encoded", *request)) for request in KAFKA_LISTINGS.values()),
     Row(MEMBERS, amqp10=("GET", "/queues/{q}")),
     Row(WRITE, amqp10=("send", "/queues/{q}")),
     Row(WRITE, amqp10=("send", "/exchanges/{x}/k")),
@@ -179,6 +210,11 @@ TABLE = [
     Row(READ, "GET /api/kafka/topics/{v}/{s}/partitions/0/records"),
 
     # A tag and permissions are both needed.
+    Row(MONITORS & FULL, "POST /api/bindings/{v}/e/amq.rabbitmq.event/q/team.target", {"routing_key": "none"},
+        ("queue.bind", {"queue": "team.target", "exchange": "amq.rabbitmq.event", "routing_key": "none"}), succeeds=False),
+    Row(ADMINISTRATORS & FULL, "POST /api/bindings/{v}/e/amq.rabbitmq.trace/q/team.target", {"routing_key": "none"},
+        ("queue.bind", {"queue": "team.target", "exchange": "amq.rabbitmq.trace", "routing_key": "none"}),
+        stomp=("SUBSCRIBE", {"destination": "/exchange/amq.rabbitmq.trace/none", "x-queue-name": "team.traces"})),
     Row(POLICYMAKERS & CONFIGURE, ACTIONS, {"action": "pause"}),
     Row(POLICYMAKERS & CONFIGURE, ACTIONS, {"action": "resume"}),
     Row(POLICYMAKERS & READ & WRITE, ACTIONS, {"action": "move", "to": "team.target"}),
@@ -190,7 +226,7 @@ TABLE = [
     Row(POLICYMAKERS & WRITE, "PUT /api/parameters/shovel/{v}/copy", shovel({}, {"dest-uri": LOCAL, "dest-exchange": "{x}"})),
     Row(POLICYMAKERS & WRITE, "PUT /api/parameters/shovel/{v}/copy", shovel({}, {"dest-uri": LOCAL, "dest-queue": "{q}"})),
     Row(frozenset(), "PUT /api/parameters/shovel/{v}/copy", shovel({}, {"dest-uri": "amqp://guest:guest@"})),
-    Row(POLICYMAKERS & READ, "PUT /api/parameters/federation-upstream/{v}/up", {"value": {"uri": "amqp://", "queue": "{q}"}}),
+    Row(ADMINISTRATORS & READ, "PUT /api/parameters/federation-upstream/{v}/up", {"value": {"uri": "amqp://", "queue": "{q}"}}),
     Row(frozenset(), "PUT /api/parameters/federation-upstream/{v}/up", {"value": {"uri": [LOCAL, "amqp:///%2F"]}}),
     Row(frozenset(), "PUT /api/parameters/federation-upstream-set/{v}/set", {"value": [{"upstream": "up", "uri": "amqp:///%2F"}]}),
     Row(POLICYMAKERS & MEMBERS, "PUT /api/policies/{v}/short", policy("^team", {"max-length": 9})),
@@ -210,6 +246,8 @@ TABLE = [
         {"parameters": [{"component": "vhost-limits", "name": "limits", "value": {"max-queues": 999}}]}),
     Row(ADMINISTRATORS, "POST /api/cluster/drills", {"date": "2026-01-01T00:00:00Z", "broken_promises": []}),
     Row(ADMINISTRATORS, "PUT /api/global-parameters/drill-report%202026", {"value": {}}),
+    Row(ADMINISTRATORS, "GET /api/global-parameters/mqtt_port_to_vhost_mapping", succeeds=False),
+    Row(MONITORS, "GET /api/user-limits/guest"),
     Row(ADMINISTRATORS, "PUT /api/global-parameters/cluster_name", {"value": "renamed"}),
     Row(ADMINISTRATORS, "PUT /api/global-parameters/preferred_leaders", {"value": []}),
     Row(ADMINISTRATORS, "POST /api/this-node/stop", {"force": "not a boolean"}, succeeds=False),
@@ -252,7 +290,8 @@ TABLE = [
     *routes(frozenset(), "GET /api/aliveness-test/{v}"),     # it needs permissions on the queue aliveness-test
     *routes(POLICYMAKERS, """
         GET /api/parameters /api/parameters/shovel /api/global-parameters
-        GET,PUT,DELETE /api/global-parameters/none"""),
+        /api/global-parameters/none"""),
+    *routes(ADMINISTRATORS, "PUT,DELETE /api/global-parameters/none"),
     *routes(POLICYMAKERS & MEMBERS, """
         GET /api/parameters/shovel/{v} /api/definitions/{v}
         GET,DELETE /api/policies/{v}/none /api/parameters/shovel/{v}/none

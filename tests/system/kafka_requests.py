@@ -21,6 +21,7 @@ from kafka_kit import TIMEOUT
 UNKNOWN_TOPIC, TOPIC_REFUSED, GROUP_REFUSED, TOPIC_EXISTS, LOGIN_FAILED = 3, 29, 30, 36, 58
 NOT_LEADER = 6
 TOPIC_RESOURCE = 2
+INIT_PRODUCER_ID = 22
 BUILDING = threading.Lock()     # Threads that send the same value wait for one batch.
 
 
@@ -119,6 +120,16 @@ class Connection:
         synced = self.ask(SyncGroupRequest[0](group, joined.generation_id, joined.member_id, [(joined.member_id, assignment.encode())]))
         assert (joined.error_code, synced.error_code) == (0, 0)
         return joined.member_id
+
+    def ask_encoded(self, key: int, version: int, body: str) -> int:
+        """Sends a request that kafka-python lacks, given in hexadecimal from the header's tagged fields on. Ignores its response."""
+        self.exchange(struct.pack(">hhih4s", key, version, 7, 4, b"test") + bytes.fromhex(body))
+        return 0
+
+    def begin_producer(self, transactional_id: str) -> int:
+        name = transactional_id.encode()
+        request = struct.pack(f">hhih4sh{len(name)}si", INIT_PRODUCER_ID, 0, 7, 4, b"test", len(name), name, 60_000)
+        return int.from_bytes(self.exchange(request)[8:10], "big")
 
     def leave(self, group: str, member: str) -> Any:
         return self.ask(LeaveGroupRequest[0](group, member)).error_code

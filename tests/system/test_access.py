@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import gzip
 import http.client
 import json
 import os
@@ -9,6 +10,8 @@ import pathlib
 import re
 import ssl
 import struct
+import subprocess
+import sys
 import typing
 
 import amqp
@@ -17,13 +20,17 @@ import kit
 import kafka_requests
 import mqtt_client
 import mqtt_kit
+import second_tenant
 import stomp_client
 import stream_client as wire
-from access_table import DEFINITIONS, NAMES, TABLE, USERS, Row
+from access_table import DEFINITIONS, KAFKA_LISTINGS, NAMES, TABLE, USERS, Row
 from certificates import Authority
 from cluster_node import Node
+from ctl_kit import ctl_output
 from http_api import Api
+from places import ROOT
 from ports import free_base_port
+from second_tenant import BODY, NAME, PASSWORD, marks_in, recording
 from stomp_kit import WebConnection
 
 ROUTE_TABLE = pathlib.Path(__file__).resolve().parents[2] / "node/http/route_table.c"
@@ -270,6 +277,131 @@ def test_mqtt() -> None:
 def test_http() -> None:
     """The table of access cases holds over HTTP and HTTPS"""
     run_table("http", OverHttp())
+
+
+# --- Another tenant ---
+
+# Members of replies that describe the moment, or the position of a Raft group that all tenants share.
+NOT_OF_TENANTS = {"client_port", "Last Log Index", "Last Written", "Last Applied", "Commit Index", "Snapshot Index"}
+# Runs the commands that list or report in one process. The others use the same routes, and print only what they were given.
+READING_COMMANDS = """
+import sys
+from ctl import commands, main
+for name in " ".join(commands.FAMILIES.values()).split():
+    if name.startswith("list_") or name.endswith(("status", "totals")) or name in ("report", "search_messages"):
+        print("command", name, flush=True)
+        main.main(["warrenctl", sys.argv[1], name])
+"""
+
+
+def figures_of(value: typing.Any, path: str = "") -> dict[str, typing.Any]:
+    """The numbers in a reply, and the lengths of its lists. Rates are left out."""
+    if isinstance(value, list):
+        return {path: len(value), **figures_of(dict(enumerate(value)), path)}
+    if not isinstance(value, dict):
+        return {path: value} if isinstance(value, (int, float)) else {}
+    return {name: figure for key, member in value.items() if key not in NOT_OF_TENANTS and not str(key).endswith("_details")
+            for name, figure in figures_of(member, f"{path} {key}").items()}
+
+
+def figures_seen_by(api: Api) -> dict[str, typing.Any]:
+    """The figures of all listings, which as pages also say how many items there are."""
+    paths = [substitute(row.http, {**NAMES, "user": "maker"}).removeprefix("GET /api") for row in TABLE if row.http.startswith("GET /api")]
+    replies = {path + query: api("GET", path + query) for path in paths if "?" not in path for query in ("", "?page=1&name=team")}
+    return figures_of({path: [reply.status, reply.json if reply.status == 200 else None] for path, reply in replies.items()})
+
+
+def marks_seen_by(user: str, node: Node, attempts: dict[str, tuple[Attempt, Listener]]) -> dict[str, list[str]]:
+    """Plays all rows in the user's vhost, and then in the second tenant's, whose name a refusal may repeat."""
+    api, seen = Api(node), {mark: [] for mark in (NAME, BODY, PASSWORD)}
+
+    def note(request: str, reply: bytes) -> None:
+        for mark, places in seen.items():
+            places += [f"{request}: {found!r}" for found in marks_in(reply, mark)]
+
+    for vhost in NAMES["v"], second_tenant.VHOST:
+        for row, (protocol, (attempt, listener)) in ((row, one) for row in TABLE for one in attempts.items()):
+            if not getattr(row, protocol) or (vhost != NAMES["v"] and protocol == "mqtt" and row.mqtt[0] == "take over"):
+                continue
+            real = row._replace(http=re.sub("(?<=/nodes/)none|(?<=/attempts/)none", node.name, row.http))
+            with recording() as received:
+                outcome = attempt(listener, user, real, {**NAMES, "v": vhost})
+            if vhost != NAMES["v"] and outcome.refused:
+                received = received.replace(vhost.encode(), b"")
+            note(f"{getattr(row, protocol)} in {vhost}", received)
+            if outcome.succeeded:
+                restore(api, row)
+    run = subprocess.run([sys.executable, "-c", READING_COMMANDS, f"--url=http://{user}:{user}@{node.host}:{node.http_port}"],
+                         cwd=ROOT / "ha", capture_output=True, check=True)
+    assert run.stdout.count(b"command ") > 30, "the commands have run"
+    note("a command", run.stdout + run.stderr)
+    return seen
+
+
+def test_another_tenant(tmp_path: pathlib.Path) -> None:
+    """No reply, total, event, log line or support bundle shows more of another tenant than its reader may see"""
+    base = free_base_port()
+    ports = {"stream": base + 1, "stomp": base + 2, "mqtt": base + 3, "kafka": base + 4}
+    settings = {"cluster.groups": 1, "mqtt.exchange": "team.topic", "event_exchange.vhost": "shop", "log.console.level": "debug",
+                **{f"{protocol}.listeners.tcp.1": f"127.0.0.1:{port}" for protocol, port in ports.items()}}
+    with kit.cluster(nodes=1, settings=settings) as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        ports.update(amqp=node.amqp_port, amqp10=node.amqp_port, http=node.http_port)
+        ways = {"amqp": over_amqp, "amqp10": over_amqp10(web=False), "stream": over_stream, "kafka": over_kafka, "http": OverHttp(),
+                "stomp": over_stomp(stomp_client.Connection), "mqtt": over_mqtt(mqtt_client.Connection)}
+        attempts = {protocol: (attempt, Listener(node.host, ports[protocol], None)) for protocol, attempt in ways.items()}
+        add_users(api)
+        api.post("/definitions/shop", DEFINITIONS, expect=204)
+        api("PUT", "/cluster/event-exchange")
+        with kit.connected(node, user="maker", password="maker", vhost="shop") as own:
+            kit.publish(own, "team.queue", [b"own"])
+            before = figures_seen_by(Api(node, "maker", "maker"))
+            assert [before[f" /overview 1 {name}"] for name in ("object_totals queues", "object_totals connections",
+                                                                "queue_totals messages")] == [4, 1, 1], "the tenant's own totals"
+            with second_tenant.at_work(node, ports):
+                after = figures_seen_by(Api(node, "maker", "maker"))
+                changed = {name: (before.get(name), after.get(name)) for name in before | after if before.get(name) != after.get(name)}
+                assert not changed, f"figures that count the other tenant: {changed}"
+
+                with kit.connected(node, user="watcher", password="watcher", vhost="shop") as watcher:
+                    kit.declare(watcher, "team.events", exclusive=True)
+                    watcher.call(1, "queue.bind", queue="team.events", exchange="amq.rabbitmq.event", routing_key="#")
+                    second_tenant.change_secrets(api)
+                    with recording() as events:
+                        kit.wait_for("the last event", lambda: not kit.get(watcher, "team.events") and b"user.password" in events)
+                assert marks_in(events, NAME) and not marks_in(events, BODY, PASSWORD), "the events"
+
+                tenant, monitor = marks_seen_by("maker", node, attempts), marks_seen_by("watcher", node, attempts)
+                assert not any(tenant.values()), f"the first tenant sees {tenant}"
+                assert not monitor[BODY] + monitor[PASSWORD], f"a monitoring user sees {monitor[BODY] + monitor[PASSWORD]}"
+                assert len(monitor[NAME]) > 50 and monitor[NAME][-1].startswith("a command"), "the test finds names where they are allowed"
+                ctl_output(node, "support_bundle", tmp_path / "bundle.tar.gz")
+        for what, data in ("log", kit.read_log(node).encode()), ("bundle", gzip.decompress((tmp_path / "bundle.tar.gz").read_bytes())):
+            assert marks_in(data, NAME) and not marks_in(data, BODY, PASSWORD), f"the {what}: {marks_in(data, BODY, PASSWORD)}"
+
+
+def test_leaderless_queues_of_another_tenant() -> None:
+    """The health check for queues without a leader names only those that its caller may see"""
+    with kit.cluster(settings={"cluster.groups": 1}) as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        add_users(api)
+        api.post("/definitions/shop", DEFINITIONS, expect=204)
+        api.put(f"/queues/%2F/{NAME}", {"durable": True})
+        kit.kill(*kit.others(cluster, node))
+
+        def vhosts_shown_to(user: str) -> set[str]:
+            reply = Api(node, user, user)("GET", "/health/checks/quorum-queues-without-elected-leaders/all-vhosts")
+            return {queue["virtual_host"] for queue in reply.json.get("queues", [])}
+
+        kit.wait_for("the queues have no leader", lambda: vhosts_shown_to("watcher") == {"/", "shop"})
+        assert vhosts_shown_to("maker") == {"shop"}
+
+
+def test_every_kafka_listing_has_a_row() -> None:
+    """Each Kafka request that lists or describes is in the table of access cases"""
+    text = "".join(path.read_text() for path in (ROOT / "node/formats/kafka").glob("*_messages.c"))
+    served = set(re.findall(r'{KAFKA_API_\w+,[-\d, ]+"((?:List|Describe)\w+)"', text))
+    assert len(served) > 10 and served <= KAFKA_LISTINGS.keys(), f"add to KAFKA_LISTINGS: {served - KAFKA_LISTINGS.keys()}"
 
 
 def test_every_route_has_a_row() -> None:

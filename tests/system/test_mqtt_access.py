@@ -52,17 +52,14 @@ def check_revoked_topics(node, api):
     client.subscribe("secret", 1)
     client.subscribe("open/+", 1)
     allow_topics(api, "limited", read=r"^(open|\$last)", write=r"^\$last")
-    assert [code_of(lambda: client.subscribe("secret", 0)), code_of(lambda: client.publish("secret", b""))] == [NOT_AUTHORIZED] * 2, \
-        "without disconnect_on_unauthorized"
-    publisher.publish("secret", b"")
-    assert client.receive().qos == 1, "the QoS after a refused SUBSCRIBE"
-    client.write(codec.packet(codec.DISCONNECT, b"\4"))
-    end_of(client)
+    assert end_of(client) == NOT_AUTHORIZED, "the connection of a revoked subscription"
     for topic in "secret", "open/a":
         publisher.publish(topic, b"")
     client = logged_in(node, "limited", **login)
     assert client.receive().topic == "open/a", "the first message after the topic and the will's were forbidden"
     assert publisher.publish("secret", b"") == 0x10, "PUBACK once the subscription has ended"
+    assert [code_of(lambda: client.subscribe("secret", 0)), code_of(lambda: client.publish("secret", b""))] == [NOT_AUTHORIZED] * 2, \
+        "without disconnect_on_unauthorized"
     check_nothing_more(client)
     assert code_of(lambda: logged_in(node, "limited", will=will_for("secret"), **login)) == NOT_AUTHORIZED, "a forbidden will"
 
