@@ -32,8 +32,8 @@ def test_monitoring_only_looks() -> None:
 
 
 def test_policymaker_sets_global_parameters() -> None:
-    """A policymaker writes and deletes global parameters; somebody who may only monitor does not"""
-    with kit.cluster(nodes=1) as cluster:
+    """Without strict permissions, a policymaker writes and deletes global parameters; somebody who may only monitor does not"""
+    with kit.cluster(nodes=1, settings={"strict_permissions": "false"}) as cluster:
         admin = Api(cluster.nodes[0])
         ann = make_user(cluster.nodes[0], "ann", "policymaker")
         ann.put("/global-parameters/colour", {"value": "red"})

@@ -8,6 +8,7 @@ from cluster_node import Node
 from http_api import Api
 
 SHOVEL = {"src-uri": "amqp:///shop", "src-queue": "in", "dest-uri": "amqp:///shop", "dest-queue": "out", "reconnect-delay": 1}
+TENANTS_MAY_FEDERATE = {"strict_permissions": "false"}
 
 
 def add_tenant(node: Node) -> Api:
@@ -60,7 +61,7 @@ def test_permissions_hold_while_it_runs() -> None:
 
 def test_federation() -> None:
     """A federation link reads a local upstream as its owner, also through an administrator's set or a set of its own"""
-    with kit.cluster(nodes=1) as cluster:
+    with kit.cluster(nodes=1, settings=TENANTS_MAY_FEDERATE) as cluster:
         node, admin = cluster.nodes[0], Api(cluster.nodes[0])
         ann = add_tenant(node)
         admin.put("/permissions/shop/ann", {**PERMISSIONS, "read": "^(in|out)$"}, expect=204)
@@ -79,7 +80,7 @@ def test_federation() -> None:
 
 def test_another_users_upstream() -> None:
     """A policymaker cannot read another vhost through an administrator's upstream, by a policy or by a set of its own"""
-    with kit.cluster(nodes=1) as cluster:
+    with kit.cluster(nodes=1, settings=TENANTS_MAY_FEDERATE) as cluster:
         node, admin = cluster.nodes[0], Api(cluster.nodes[0])
         ann = add_tenant(node)
         admin.put("/queues/%2F/payroll")
@@ -97,7 +98,7 @@ def test_another_users_upstream() -> None:
 
 def test_another_users_set() -> None:
     """A link fails when another policymaker redefines the upstream that a policymaker's set names"""
-    with kit.cluster(nodes=1) as cluster:
+    with kit.cluster(nodes=1, settings=TENANTS_MAY_FEDERATE) as cluster:
         node, admin = cluster.nodes[0], Api(cluster.nodes[0])
         ann, bob = add_tenant(node), Api(node, "bob", "secret")
         admin.put("/users/bob", {"password": "secret", "tags": "policymaker"})
@@ -150,7 +151,7 @@ def test_definitions() -> None:
 
 def test_long_vhost_in_uri() -> None:
     """A URI whose vhost does not fit into connection.open is refused"""
-    with kit.cluster(nodes=1) as cluster:
+    with kit.cluster(nodes=1, settings=TENANTS_MAY_FEDERATE) as cluster:
         ann = add_tenant(cluster.nodes[0])
         for size, status in (256, 400), (255, 201):
             uri = f"amqp://ann:secret@127.0.0.1:{cluster.nodes[0].amqp_port}/{'v' * size}"
