@@ -37,7 +37,6 @@ static void watched_apply(void *self, const struct entry *e, struct effects *eff
     if (exception_if("broken-replica", node_has_lost_state(g->node, g->id))) return;
     tell_applied(g, e);
     if (g->node->w->swarm) swarm_check_copies(g->node->w->swarm, g, e, effects != NULL);
-    if (g->node->w->swarm && effects) swarm_note_annotation_limit(g->node->w->swarm, g);
     if (!g->inner.ops->check(g->inner.self, &err))
         world_fail(g->node->w, "node %u group %u after entry %llu: %s", g->node->id, g->id,
                    (unsigned long long)e->index, err.text);

@@ -189,6 +189,13 @@ static bool is_active(const struct queue_machine *m, uint64_t queue, uint64_t po
     return false;
 }
 
+/* Consumers with ActiveMQ's option `exclusive` are listed first. */
+static bool has_exclusive_option(const struct queue_machine *m, uint64_t queue)
+{
+    struct consumer_stat stat;
+    return queue_machine_next_consumer(m, queue, &(uint64_t){0}, &stat) && (stat.flags & ATTACH_SINGLE_ACTIVE);
+}
+
 static void look(struct shard *s, void *arg)
 {
     struct looking *l = arg;
@@ -199,7 +206,7 @@ static void look(struct shard *s, void *arg)
                                                       slice_json(json_object_get(queue, "name")));
         const struct queue_machine *m = q ? broker_queues(b, q->group) : NULL;
         const struct queue_settings *settings = m ? queue_machine_settings(m, q->id) : NULL;
-        if (!settings || !settings->single_active_consumer) continue;
+        if (!settings || !(settings->single_active_consumer || has_exclusive_option(m, q->id))) continue;
         bool active = is_active(m, q->id, (uint64_t)json_integer_value(json_object_get(o, "port_id")),
                                 (uint64_t)json_integer_value(json_object_get(o, "consumer_id")));
         json_put(o, "active", json_boolean(active));

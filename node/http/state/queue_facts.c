@@ -68,7 +68,8 @@ static void learn_consumers(struct queue_facts *q, const struct queue_machine *m
     for (uint64_t cursor = 0; queue_machine_next_consumer(m, q->id, &cursor, &consumer);) {
         if (!consumer.active) continue;
         if (consumer.flags & ATTACH_EXCLUSIVE) q->exclusive_tag = json_slice(consumer.tag);
-        if (settings->single_active_consumer) q->single_active_tag = json_slice(consumer.tag);
+        if (settings->single_active_consumer || (consumer.flags & ATTACH_SINGLE_ACTIVE))
+            q->single_active_tag = json_slice(consumer.tag);
         return;
     }
 }

@@ -146,6 +146,8 @@ struct backend {
                    uint8_t outcome, uint32_t spare);
     /* Like settle(), with annotations or a time for the next delivery. */
     void (*modify)(void *self, struct backend_channel *c, uint32_t group, const struct command_modify *modify);
+    /* Returns false if too many commands wait to give one more delivery a copy of the same annotations. NULL: never. */
+    bool (*admits_annotations)(void *self);
     /* Returns the number of groups that have not yet committed the channel's settlements and stored offsets. Each of them
      * calls session_confirm() for `tag` when it has, but not from inside this call. NULL: they take effect at once. */
     unsigned (*confirm_settlements)(void *self, struct backend_channel *c, uint64_t tag);

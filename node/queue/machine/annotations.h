@@ -14,8 +14,8 @@ enum {
     /* Of one message. A command with more is invalid. If it adds up to more with the earlier ones, it replaces them. */
     ANNOTATIONS_MAX = 64,
     ANNOTATIONS_BYTES_MAX = 8 << 10,
-    /* Of one queue, which keeps them in memory. Beyond it, or beyond a replica's limit (strict_limit.h), a message
-     * returns with the annotations that it had. */
+    /* Of one queue, which keeps them in memory. queues/annotation_limit.h enforces it, and a replica's limit
+     * (strict_limit.h). Before feature level 16, a message beyond these returns with the annotations that it had. */
     ANNOTATIONS_QUEUE_BYTES_MAX = 64 << 20,
 };
 

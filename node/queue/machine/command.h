@@ -193,6 +193,8 @@ bool enqueue_marks_read(struct reader *r, struct enqueue_marks *m);
 void enqueue_store_put(struct buf *stores, const struct enqueue_store *s);
 bool enqueue_store_next(struct reader *r, struct enqueue_store *s); /* false: the end, or r->failed */
 
+#define ENQUEUE_TTL_EXPIRED (UINT64_MAX - 1) /* a TTL, from level 16 on: the message has expired before it arrives */
+
 struct command_enqueue {
     uint8_t flags;
     uint8_t priority;       /* 0 when the message has none */

@@ -43,6 +43,9 @@ enum effect_type {
 
 /* The `code` of EFFECT_DELIVER: the ack frees a deduplication key that a publish may need, so do not defer it. */
 enum { DELIVER_ACK_AT_ONCE = 1 };
+/* In place of the timeout of EFFECT_CANCELLED: the consumer's annotations were refused. As after a timeout, the queue has
+ * taken its deliveries back. */
+#define CANCELLED_FOR_ANNOTATIONS UINT64_MAX
 /* Also in that `code`, with ATTACH_CREDIT or ATTACH_TIME_LEFT only: the message expires. */
 enum { DELIVER_EXPIRES = 2 };
 

@@ -19,8 +19,8 @@ enum state_kind {
     STATE_OFFSETS, /* A Kafka consumer group without offsets cannot commit, and a new transactional ID is refused. */
     /* It names the queues for these. */
     STATE_PRODUCERS,       /* A new Kafka producer that replaces no idle one is refused beyond the assured numbers. */
-    STATE_ANNOTATIONS,     /* The annotations of a queue grow only up to ANNOTATIONS_ASSURED_BYTES. */
-    STATE_ALL_ANNOTATIONS, /* With those of pending messages. They do not grow at all, not even for a rejection. */
+    STATE_ANNOTATIONS,     /* A queue with ANNOTATIONS_ASSURED_BYTES slows its consumers (annotation_limit.h). */
+    STATE_ALL_ANNOTATIONS, /* With those of pending messages. Such a queue also refuses outcomes that it has not paced. */
     STATE_LOOKAHEAD,       /* See lookahead_limit.h. */
     /* No request has this one. */
     STATE_INDEXES, /* The index entries of ready messages that are not paged out. The vhost's publishers wait. */

@@ -414,13 +414,16 @@ static void backend_modify(void *self, struct backend_channel *c, uint32_t group
 {
     (void)self;
     struct port *p = channel_port(c, group);
-    struct command_modify admitted = *modify;
     p->share.is_awaited |= c->commit.holds;
-    if (!unacked_budget_admits_annotations(c->connection, group)) admitted.annotations.size = 0;
-    command_modify_encode(port_write(p), &admitted);
+    command_modify_encode(port_write(p), modify);
     p->last_settlement = p->last_number;
     port_written(p);
-    if (p->redirects) redirect_settlement(p, &admitted);
+    if (p->redirects) redirect_settlement(p, modify);
+}
+
+static bool backend_admits_annotations(void *self)
+{
+    return unacked_budget_admits_annotations(self);
 }
 
 static unsigned backend_confirm_settlements(void *self, struct backend_channel *c, uint64_t tag)
@@ -715,6 +718,7 @@ static void backend_fill(struct backend *backend, struct broker_connection *c)
         .moves = backend_moves,
         .settle = backend_settle,
         .modify = backend_modify,
+        .admits_annotations = backend_admits_annotations,
         .confirm_settlements = backend_confirm_settlements,
         .credit = backend_credit,
         .mqtt = backend_mqtt,

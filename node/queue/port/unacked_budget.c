@@ -38,20 +38,11 @@ void unacked_budget_close(struct broker *b)
     vhost_states_close(&budget->vhosts, b);
 }
 
-bool unacked_budget_admits_annotations(const struct broker_connection *c, uint32_t group)
+bool unacked_budget_admits_annotations(const struct broker_connection *c)
 {
-    struct broker *b = c->broker;
-    struct unacked_budget *budget = unacked_budget_of(b);
-    if (!budget->account.usable_bytes || c->unanswered_bytes <= BROKER_CONNECTION_BYTES_MAX ||
-        b->ports->sent_bytes <= budget->account.assured_bytes)
-        return true;
-    if (b->now_ms < budget->log_at_ms) return false;
-    budget->log_at_ms = b->now_ms + LOG_AGAIN_MS;
-    broker_note(b, 1,
-                "node annotations_limited group=%u vhost=\"%.*s\" bytes=%llu action=\"one connection sends too many "
-                "annotations with the outcome modified at once, so new ones are omitted\"",
-                group, (int)c->vhost.size, (const char *)c->vhost.data, (unsigned long long)c->unanswered_bytes);
-    return false;
+    const struct memory_account *account = memory_account_of(c->broker);
+    return !account->usable_bytes || c->unanswered_bytes <= BROKER_CONNECTION_BYTES_MAX ||
+           c->broker->ports->sent_bytes <= account->assured_bytes;
 }
 
 /* --- What the replicas hold --- */

@@ -25,7 +25,7 @@ struct unacked_budget {
     struct memory_account account;
     uint32_t messages_max; /* of a channel in a Raft group; 0: there is no limit */
     struct vhost_states vhosts;
-    uint64_t check_at_ms, raise_at_ms, report_at_ms, log_at_ms;
+    uint64_t check_at_ms, raise_at_ms, report_at_ms;
     uint64_t refused_consumer_groups; /* for kafka_group_requests.c */
     uint64_t waiting_channels;   /* as of the last second */
     struct limiting_port *ports; /* by group; NULL until it is needed */
@@ -34,9 +34,9 @@ struct unacked_budget {
 /* These return the shard's budget and its account, which the delivery budget owns. */
 struct unacked_budget *unacked_budget_of(const struct broker *b);
 struct memory_account *memory_account_of(const struct broker *b);
-/* Returns false, and logs that, if the connection's next outcome must go without annotations. One frame can settle
+/* Returns false if the connection has too many unanswered commands for a copy of annotations. One frame can settle
  * thousands of deliveries, each with its own copy, so flow control cannot bound them. */
-bool unacked_budget_admits_annotations(const struct broker_connection *c, uint32_t group);
+bool unacked_budget_admits_annotations(const struct broker_connection *c);
 /* Frees its memory. The ports are freed with all others. */
 void unacked_budget_close(struct broker *b);
 /* Call it in each turn. */

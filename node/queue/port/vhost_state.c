@@ -11,8 +11,8 @@ enum {
     RESERVE_PART = 4,  /* of the allowance for annotations: for queues that have few, and for rejections */
 };
 
-static const char annotations_action[] = "the annotations of the outcome modified take too much memory, so new ones are "
-                                         "omitted; consume or purge the annotated messages";
+static const char annotations_action[] = "the annotations of the outcome modified take too much memory, so their queues "
+                                         "deliver less; consume or purge the annotated messages";
 
 static const struct kind {
     enum memory_use use;

@@ -1,7 +1,4 @@
 /* Creates the cluster that a plan describes. The link simulator (../links) has several of them. */
-#include <stdlib.h>
-
-#include "node/queue/machine/strict_limit.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/fanout.h"
 #include "node/queue/port/read_budget.h"
@@ -58,40 +55,9 @@ void swarm_group_params(const struct swarm *s, struct group_params *params)
     params->unsynced_bytes = s->plan.seed % 4 == 1 ? 8 * (uint64_t)params->piece_bytes : 0;
 }
 
-/* Only plans with small steps have so little memory for annotations that a limit is justified. The log names the vhost
- * of a new request, and one entry can hold both that request and its end. `m` is NULL for such a line. */
-static void note_annotation_limit(struct swarm *s, const struct sim_node *n, uint32_t group, const struct queue_machine *m,
-                                  const char *line)
-{
-    for (unsigned queue = 0; plan_has_small_steps(&s->plan) && queue < s->plan.queue_count; queue++) {
-        const char *vhost = plan_vhost_name(s->plan.queues[queue].vhost);
-        const struct queue_record *record = topology_queue(node_topology(n), slice_str(vhost), slice_str(plan_queue_name(queue)));
-        struct event **event = &s->annotation_limits[queue];
-        char field[sizeof "vhost=''" + TOPOLOGY_NAME_MAX];
-        if (!record || record->group != group) continue;
-        snprintf(field, sizeof field, "vhost=\"%s\"", vhost);
-        if (line && !strstr(line, field)) continue;
-        bool applies = line || queue_machine_limits_queue(m, STATE_ALL_ANNOTATIONS, record->id);
-        if (applies && !*event) *event = history_begin(&s->history, EVENT_ANNOTATION_LIMIT, queue);
-        if (applies || !*event) continue;
-        history_end(&s->history, *event);
-        *event = NULL;
-    }
-}
-
-void swarm_note_annotation_limit(struct swarm *s, const struct sim_group *g)
-{
-    const struct queue_machine *m = g->id ? node_queues(g->node, g->id) : NULL;
-    if (m) note_annotation_limit(s, g->node, g->id, m, NULL);
-}
-
 /* Replicas never differ, and nobody finds damage unless bits have flipped. */
 void swarm_note(struct swarm *s, uint8_t node, const char *line)
 {
-    static const char limited[] = "annotations_limited group=";
-    const char *request = strstr(line, limited);
-    if (request)
-        note_annotation_limit(s, s->w->nodes[node], (uint32_t)strtoul(request + strlen(limited), NULL, 10), NULL, line);
     witness_note_line(s, s->w->nodes[node], line);
     catch_up_note(&s->catch_ups, s->w->nodes[node], line);
     for (uint8_t id = 1; id <= s->w->node_count && strstr(line, "forwarding_overdraws"); id++)

@@ -30,7 +30,6 @@ enum event_kind {
     EVENT_FAULT,
     EVENT_BACKPRESSURE, /* commands wait at a leader, so they can take longer than a healthy cluster usually needs */
     EVENT_READ_BACKLOG, /* many reads wait for a disk, so deliveries can reach their consumers late */
-    EVENT_ANNOTATION_LIMIT, /* the queue's Raft group omits new annotations, because they exceed their memory */
 };
 
 struct event {

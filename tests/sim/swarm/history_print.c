@@ -63,7 +63,6 @@ static void print_event(const struct event *e, FILE *out)
                                         [EVENT_QUEUE_MISSING] = "may be missing",
                                         [EVENT_PAUSE] = "pause",
                                         [EVENT_BLOCKED] = "a consumer is blocked",
-                                        [EVENT_ANNOTATION_LIMIT] = "annotations are omitted",
                                         [EVENT_MOVE] = "move to",
                                         [EVENT_REPLAY] = "replay to",
                                         [EVENT_SUBSCRIPTION] = "subscription"};

@@ -27,8 +27,6 @@ void swarm_note(struct swarm *s, uint8_t node, const char *line); /* A node has 
 void swarm_note_stored(struct swarm *s, struct sim_node *n);
 /* A replica has applied an entry. If it `confirms` the entry's commands, enough disks must hold the entry. */
 void swarm_check_copies(struct swarm *s, const struct sim_group *g, const struct entry *e, bool confirms);
-/* A leader has applied an entry. Records whether its Raft group omits annotations now. */
-void swarm_note_annotation_limit(struct swarm *s, const struct sim_group *g);
 void swarm_turn_end(struct swarm *s, const struct sim_shard *shard);
 void swarm_node_gone(struct swarm *s, uint8_t node);
 /* A node that stops gracefully closes its shovels and federation links first. Returns true once they are closed. */

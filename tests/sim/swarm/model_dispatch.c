@@ -2,7 +2,6 @@
  * prefetch 1 a delivery proves the previous ack (docs/internals/decisions/0036-deliveries-wait-for-acks.md).
  *
  * Only messages that have entered their queue exactly once are judged. */
-#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/selectors.h"
 
@@ -41,9 +40,7 @@ static bool check_annotation(const struct history *h, const struct delivery *d, 
 {
     for (const struct delivery *later = d->message->deliveries; d->is_modified && later; later = later->next)
         if (later->subscription == d->subscription && later->sequence > d->sequence && !later->is_annotated &&
-            entered_once(h, later) &&
-            !exception_if("annotation-omitted",
-                          history_has(h, EVENT_ANNOTATION_LIMIT, d->queue, d->settled_ms, later->at_ms)))
+            entered_once(h, later))
             return model_report(finding, d->message, "message %u lost the annotation of its consumer", d->message->id);
     return true;
 }

@@ -1,14 +1,10 @@
 #include "tests/sim/swarm/shortage.h"
 
 #include "base/u64.h"
-#include "node/queue/machine/outbox.h"
-#include "node/queue/machine/pending_kind.h"
-#include "node/queue/machine/strict_limit.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/unacked_budget.h"
 #include "node/queue/port/unread_files.h"
 #include "router/vhost_quota.h"
-#include "tests/sim/exceptions.h"
 #include "tests/sim/mechanisms.h"
 #include "tests/sim/swarm/connection.h"
 
@@ -141,23 +137,6 @@ static bool is_short(const struct sim_node *n)
     return w->swarm->phase == PHASE_LOAD && (random_percent(&random, SHORT_PERCENT) || !w->swarm->history.healthy);
 }
 
-/* Returns whether moved messages return to a queue that may be waiting for them to leave before it delivers any. */
-static bool has_returning_move(const struct sim_node *n)
-{
-    struct effects effects = {0};
-    struct slice details;
-    struct queue_stat q;
-    bool is_found = false;
-    for (uint32_t group = 1; group < n->w->placement.group_count; group++) {
-        struct queue_machine *m = node_queues(n, group);
-        for (uint64_t cursor = 0; m && !is_found && queue_machine_next(m, &cursor, &q); effects_clear(&effects))
-            is_found = q.dead_letters_pending >= PENDING_ASSURED && queue_machine_lane_next(m, q.id, 0, &effects, &details) &&
-                       effects.items[0].code == PENDING_MOVED && effects.items[0].queue == q.id;
-    }
-    effects_close(&effects);
-    return is_found;
-}
-
 /* Between the shortages, a plan with small steps has just enough free memory for a few unacknowledged messages. */
 void shortage_turn(struct sim_shard *shard)
 {
@@ -167,7 +146,6 @@ void shortage_turn(struct sim_shard *shard)
     account->usable_bytes = is_short(shard->node) ? RESIDENT_BYTES : PLENTY_BYTES;
     uint64_t free_bytes = memory_account_free_bytes(account, w->now_ms);
     if (!free_bytes || !plan_has_small_steps(&w->swarm->plan)) return;
-    if (exception_if("returning-move-waits", w->swarm->phase == PHASE_DRAIN && has_returning_move(shard->node))) return;
     account->usable_bytes -= free_bytes - TINY_FREE_BYTES;
 }
 

@@ -60,7 +60,6 @@ struct swarm {
     bool commands_waited;                              /* at any leader, at the last health check */
     struct event *backpressure;                        /* NULL unless they did at the last two */
     struct event *read_backlog;           /* NULL unless many reads waited at the last one */
-    struct event *annotation_limits[PLAN_QUEUES_MAX]; /* NULL unless that queue's group has the limit */
     uint64_t held_ms[PLAN_VHOSTS_MAX];    /* shortage.c: when a node last held the vhost ... */
     uint64_t unhealthy_ms;                /* ... and when the cluster was last not healthy */
     uint64_t caught_up_index[SIM_GROUPS]; /* what every replica must apply before the logs are read */

@@ -166,6 +166,7 @@ struct disposing {
     struct amqp10_session *s;
     bool settled, is_terminal, is_transactional;
     bool settles_second;                    /* One of the deliveries is on a link with that mode. */
+    bool lacks_memory;                      /* The rest of the range has not got the outcome. */
     struct amqp10_transaction *transaction; /* NULL: none, or one that is not open. */
     struct slice encoded;
     struct outcome outcome;
@@ -228,12 +229,21 @@ static void dispose(struct disposing *d, struct unacked_entry *e)
     }
 }
 
+/* Each further delivery takes a copy of the annotations, which flow control cannot bound. A transaction accounts for its own. */
+static bool may_copy_annotations(const struct disposing *d)
+{
+    const struct backend *backend = d->s->connection->backend;
+    if (!d->outcome.annotations.size || d->is_transactional || !backend->admits_annotations) return true;
+    return backend->admits_annotations(backend->self);
+}
+
 /* Returns false if a delivery in the range is not unsettled. */
 static bool dispose_range(struct disposing *d, uint32_t first, uint32_t span)
 {
     uint64_t found = 0, tag = tag_of(d->s, first);
     UNACKED_FOR(&d->s->deliveries.unacked, e, tag, tag + span) {
-        found++;
+        d->lacks_memory = found++ && !may_copy_annotations(d);
+        if (d->lacks_memory) break;
         dispose(d, e);
     }
     return found > span;
@@ -264,7 +274,10 @@ enum amqp10_progress amqp10_on_disposition(struct amqp10_session *s, const struc
         if (!dispose_range(&d, first, last - first) && d.transaction && d.is_terminal && may_be_taken_back(s, first))
             amqp10_transaction_doom(s, amqp10_transaction_number(state.txn_id),
                                     "a delivery had returned to its queue, for example after the consumer timeout");
-        if (!d.settled && d.settles_second) amqp10_settle_when_committed(s, first, last, d.outcome.state.code);
+        if (d.lacks_memory)
+            amqp10_session_end(s, FAULT(CONDITION_LIMIT_EXCEEDED, "there is no memory for the annotations of so many "
+                                                                  "deliveries at once; settle them one by one"));
+        else if (!d.settled && d.settles_second) amqp10_settle_when_committed(s, first, last, d.outcome.state.code);
         else if (!d.settled && d.is_terminal && !d.is_transactional)
             amqp10_send_disposition(s, AMQP10_AS_SENDER, first, last,
                                     &(struct amqp10_state){.code = d.outcome.state.code});

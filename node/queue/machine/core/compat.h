@@ -141,6 +141,13 @@ enum machine_change {
     SINCE_SCHEDULED_TARGETS = MACHINE_VERSION_1_3,
     /* A half message is parked after the default number of status checks. */
     SINCE_PARKED_HALVES = MACHINE_VERSION_1_3,
+    /* ATTACH_SINGLE_ACTIVE and ENQUEUE_TTL_EXPIRED */
+    SINCE_ACTIVE_ON_REQUEST = MACHINE_VERSION_1_3,
+    SINCE_EXPIRED_ARRIVALS = MACHINE_VERSION_1_3,
+    /* The pending messages of a move do not pause the deliveries and removals of their source. */
+    SINCE_MOVES_PAUSE_NOTHING = MACHINE_VERSION_1_3,
+    /* A limit on annotations slows or cancels consumers instead of omitting annotations. */
+    SINCE_KEPT_ANNOTATIONS = MACHINE_VERSION_1_3,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

@@ -217,7 +217,8 @@ void delayed_runs_restore(struct queue_machine *m, struct reader *r)
         const uint8_t *start = r->at;
         delayed_layout_restore(m, r, run);
         relocation_note_piece(m, (struct located_piece){slice_of(start, (size_t)(r->at - start)), .run = run});
-        if (run->spilled && run->spilled->sample->source) forwarding_begins(m, run->spilled->sample->source, run->live);
+        if (run->spilled && run->spilled->sample->source)
+            forwarding_begins(m, run->spilled->sample->source, run->spilled->sample->kind, run->live);
         if (run->spilled) spill_add_run(m, run);
         else delayed_insert_run(m, run);
     }

@@ -59,17 +59,18 @@ uint64_t former_route_pending(const struct queue_machine *m, uint64_t queue)
     return route->pending;
 }
 
-void forwarding_begins(struct queue_machine *m, uint64_t queue, uint64_t messages)
+void forwarding_begins(struct queue_machine *m, uint64_t queue, uint8_t kind, uint64_t messages)
 {
     struct queue *q = queue_find(m, queue);
     struct former_route *route = map_u64_get(&m->forwarding->former_routes, queue);
     CHECK(queue);
     m->forwarding->from_queues += messages;
     if (q) queue_parts_of(q)->pending += messages;
+    if (q && kind == PENDING_MOVED) queue_parts_of(q)->moving += messages;
     if (route) route->pending += messages;
 }
 
-void forwarding_ends(struct queue_machine *m, uint64_t queue)
+void forwarding_ends(struct queue_machine *m, uint64_t queue, uint8_t kind)
 {
     struct queue *q = queue_find(m, queue);
     struct former_route *route = map_u64_get(&m->forwarding->former_routes, queue);
@@ -78,6 +79,7 @@ void forwarding_ends(struct queue_machine *m, uint64_t queue)
     CHECK(m->forwarding->from_queues);
     m->forwarding->from_queues--;
     if (q) queue_parts_of(q)->pending--;
+    if (q && kind == PENDING_MOVED) queue_parts_of(q)->moving--;
     if (q) queue_continue_removals(m, q);
     if (!route) return;
     route->pending--;

@@ -108,7 +108,7 @@ void pending_count(struct queue_machine *m, struct pending_message *d)
 {
     CHECK(!d->lanes);
     if (d->annotations) spill_charge(m, d, d->annotations->size);
-    if (d->source) forwarding_begins(m, d->source, 1);
+    if (d->source) forwarding_begins(m, d->source, d->kind, 1);
     delayed_count_outside(m, d, true);
     held_count_pending(m, d, true);
     mqtt_count_pending(m, d, true);
@@ -130,7 +130,7 @@ void pending_remove(struct queue_machine *m, struct pending_message *d, enum rem
     CHECK(!d->lanes);
     if (!pending_kind_has(d->kind, PENDING_IS_INTERNAL)) ledger_remove(m, queue_find(m, d->source), reason, 1);
     if (d->is_traced) trace_forwarded(m, d, reason);
-    if (d->source) forwarding_ends(m, d->source);
+    if (d->source) forwarding_ends(m, d->source, d->kind);
     delayed_count_outside(m, d, false);
     held_count_pending(m, d, false);
     mqtt_count_pending(m, d, false);

@@ -136,8 +136,8 @@ bool outbox_check(const struct outbox *o, struct err *err);
 /* --- former_route.c --- */
 
 /* These count pending messages of a queue, which may have been deleted. */
-void forwarding_begins(struct queue_machine *m, uint64_t queue, uint64_t messages);
-void forwarding_ends(struct queue_machine *m, uint64_t queue);
+void forwarding_begins(struct queue_machine *m, uint64_t queue, uint8_t kind, uint64_t messages);
+void forwarding_ends(struct queue_machine *m, uint64_t queue, uint8_t kind);
 void former_routes_encode(const struct queue_machine *m, struct buf *b);
 void former_routes_restore(struct queue_machine *m, struct reader *r);
 uint64_t former_routes_digest(const struct queue_machine *m);

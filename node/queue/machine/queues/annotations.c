@@ -60,7 +60,8 @@ static bool has_key(struct slice annotations, struct slice key)
     return false;
 }
 
-static void merge(struct buf *out, struct slice earlier, struct slice added)
+/* The result borrows from `out` or from `added`. */
+static struct slice merge(struct buf *out, struct slice earlier, struct slice added)
 {
     for (struct reader r = reader_of(earlier); reader_left(&r);) {
         struct slice key = reader_counted(&r), value = reader_counted(&r);
@@ -69,6 +70,7 @@ static void merge(struct buf *out, struct slice earlier, struct slice added)
         buf_put_counted(out, value);
     }
     buf_put_slice(out, added);
+    return annotations_are_valid(buf_slice(out)) ? buf_slice(out) : added;
 }
 
 /* The durable manifest and the next one are in memory too. */
@@ -94,9 +96,11 @@ static void keep(struct queue *q, uint64_t place, struct blob *annotations, uint
     *group_bytes += memory_of(annotations->size, 1);
 }
 
-/* A rejected message leaves its queue at once, and a limit of STATE_PENDING makes the source of too many of them wait. */
+/* From feature level 16 on, the limits have been applied to the whole outcome (annotation_limit.h). Before, a rejected message
+ * leaves its queue at once, and a limit of STATE_PENDING makes the source of too many of them wait. */
 static uint64_t queue_bytes_max(const struct queue_machine *m, const struct queue *q, uint8_t outcome)
 {
+    if (machine_has(m, SINCE_KEPT_ANNOTATIONS)) return UINT64_MAX;
     if (queue_machine_limits_queue(m, STATE_ALL_ANNOTATIONS, q->id)) return 0;
     bool is_limited = queue_machine_limits_queue(m, STATE_ANNOTATIONS, q->id) && outcome != SETTLE_REJECT;
     return is_limited ? ANNOTATIONS_ASSURED_BYTES : ANNOTATIONS_QUEUE_BYTES_MAX;
@@ -107,12 +111,25 @@ void annotations_add(struct queue_machine *m, struct queue *q, uint64_t place, c
     struct slice earlier = annotations_at(q, place);
     struct buf merged = {0};
     CHECK(c->annotations.size);
-    merge(&merged, earlier, c->annotations);
-    struct slice result = annotations_are_valid(buf_slice(&merged)) ? buf_slice(&merged) : c->annotations;
+    struct slice result = merge(&merged, earlier, c->annotations);
     uint64_t others = q->annotated ? q->annotated->bytes - earlier.size : 0;
     if (result.size <= earlier.size || others + result.size <= queue_bytes_max(m, q, c->outcome))
         keep(q, place, blob_copy(result.data, result.size), &m->queueing->annotation_bytes);
     buf_close(&merged);
+}
+
+uint64_t annotations_size_of(const struct queue *q)
+{
+    return q->annotated ? q->annotated->bytes : 0;
+}
+
+uint64_t annotations_growth(const struct queue *q, uint64_t place, struct slice added)
+{
+    struct slice earlier = annotations_at(q, place);
+    struct buf merged = {0};
+    size_t size = merge(&merged, earlier, added).size;
+    buf_close(&merged);
+    return size > earlier.size ? size - earlier.size : 0;
 }
 
 void annotations_move(struct queue *from, struct queue *to, uint64_t place)

@@ -218,6 +218,7 @@ bool arrival_create_queue(struct queue_machine *m, const struct command_handover
     tombstone_remove(m, c->queue);
     struct queue *q = a.q = queue_make(m, c->queue);
     q->parts.pending = forwarding_count(m, q->id, UINT32_MAX);
+    q->parts.moving = q->parts.pending ? forwarding_count(m, q->id, 1U << PENDING_MOVED) : 0;
     q->parts.ledger.accepted = q->parts.pending + queue_remnant_messages(m, q->id);
     q->suspended = true;
     queue_set(m, q, &settings);

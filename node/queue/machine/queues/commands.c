@@ -1,5 +1,6 @@
 /* Hands each command of the queues part to its file, and applies the small ones. */
 #include "node/queue/machine/get_limit.h"
+#include "node/queue/machine/queues/annotation_limit.h"
 #include "node/queue/machine/queues/handover.h"
 #include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/lookahead.h"
@@ -225,6 +226,7 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
         tombstone_remove(m, c.queue); /* An ID comes again only after a forced recovery of the meta group. */
         q = queue_make(m, c.queue);
         q->parts.pending = forwarding_count(m, c.queue, UINT32_MAX);
+        q->parts.moving = q->parts.pending ? forwarding_count(m, c.queue, 1U << PENDING_MOVED) : 0;
         q->parts.ledger.accepted = q->parts.pending + queue_remnant_messages(m, q->id);
     }
     bool was_auto_delete = q->settings.auto_delete, was_lingering = queue_is_lingering(q);
@@ -337,7 +339,7 @@ bool queues_apply(struct queue_machine *m, struct machine_port *port, const stru
     CHECK(port->base.applied == command->number);
     switch (command->type) {
     case COMMAND_MODIFY:
-        settle_modified(m, port, command, effects);
+        if (!annotation_limit_refuse(m, port, command->payload, effects)) settle_modified(m, port, command, effects);
         return true;
     case COMMAND_CREDIT:
         credit_apply(m, port, command, effects);

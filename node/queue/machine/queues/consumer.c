@@ -21,13 +21,14 @@ void consumer_join_port(struct machine_port *port, struct consumer *c)
 void consumer_insert(struct queue *q, struct consumer *c)
 {
     struct list *at = q->consumers.previous;
-    while (at != &q->consumers && LIST_ITEM(at, struct consumer, queue_link)->priority < c->priority) at = at->previous;
+    while (at != &q->consumers && consumer_rank(LIST_ITEM(at, struct consumer, queue_link)) < consumer_rank(c))
+        at = at->previous;
     list_insert_before(at->next, &c->queue_link);
 }
 
 void choose_active(struct queue *q)
 {
-    q->active_changed = q->settings.single_active_consumer;
+    q->active_changed = queue_has_single_active(q);
     q->active = list_empty(&q->consumers) ? NULL : LIST_ITEM(q->consumers.next, struct consumer, queue_link);
 }
 
@@ -67,6 +68,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
         q = NULL; /* Its deletion is under way and cannot be called off. */
     uint8_t code = !sound ? REPLY_INVALID : !q ? REPLY_NOT_FOUND : refusal(q, &a);
     if (!code && (a.flags & ATTACH_MQTT_SESSION) && !mqtt_queue_adopt(m, port, q, effects)) code = REPLY_EXCLUSIVE;
+    if (!code && (a.flags & ATTACH_SINGLE_ACTIVE) && !machine_has(m, SINCE_ACTIVE_ON_REQUEST)) code = REPLY_INVALID;
     struct selection *selection = NULL;
     if (!code && a.selector.size) {
         if (machine_has(m, SINCE_SELECTORS)) selection = selection_open(q, a.selector);
@@ -87,8 +89,11 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     c->oldest_ms = m->now_ms;
     c->tag = slice_of(mem_strndup((const char *)a.tag.data, a.tag.size), a.tag.size);
     if (selection) selection_start(m, selection, c);
+    bool was_shared = !queue_has_single_active(q);
     consumer_join_port(port, c);
     consumer_insert(q, c);
+    /* Consumers that have shared the queue kept no order, so there is nothing to wait for. */
+    if (was_shared && (a.flags & ATTACH_SINGLE_ACTIVE)) choose_active(q);
     capacity_block(m, q, false);
     q->consumer_count++;
     q->had_consumers = true;
@@ -102,7 +107,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     queue_used(m, q);
     if (port->link.id) link_port_take_over(m, port, q, effects);
     c->credit.told_active = true;
-    if (q->settings.single_active_consumer) credit_tell(c, effects);
+    if (queue_has_single_active(q)) credit_tell(c, effects);
     queue_deliver(m, q, effects);
 }
 
@@ -201,6 +206,7 @@ void consumer_remove(struct queue_machine *m, struct consumer *c, struct effects
     q->consumer_count--;
     if (q->exclusive == c) q->exclusive = NULL;
     if (q->active == c) choose_active(q);
+    if (c->flags & ATTACH_SINGLE_ACTIVE) q->active_changed = true; /* After the last one, all others are active. */
     consumer_free(c);
     if (q->consumer_count) return;
     if (is_awaited(m, q, lost)) queue_update_timer(m, q);

@@ -27,7 +27,7 @@ static bool command_credit_decode(struct slice payload, struct command_credit *c
 
 static bool is_active(const struct consumer *c)
 {
-    return !c->queue->settings.single_active_consumer || c->queue->active == c;
+    return !queue_has_single_active(c->queue) || c->queue->active == c;
 }
 
 void credit_tell(struct consumer *c, struct effects *effects)
@@ -35,8 +35,7 @@ void credit_tell(struct consumer *c, struct effects *effects)
     if (!effects || !(c->flags & ATTACH_CREDIT)) return;
     struct effect *e = effects_add(effects, EFFECT_CREDIT, c->port->base.id);
     c->credit.told_active = is_active(c);
-    e->code =
-        (c->queue->settings.single_active_consumer ? CREDIT_SINGLE_ACTIVE : 0) | (is_active(c) ? CREDIT_ACTIVE : 0);
+    e->code = (queue_has_single_active(c->queue) ? CREDIT_SINGLE_ACTIVE : 0) | (is_active(c) ? CREDIT_ACTIVE : 0);
     e->consumer = c->id;
     e->number = c->credit.answered;
     e->dseq = c->port->next_dseq - 1;

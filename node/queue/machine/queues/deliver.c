@@ -1,4 +1,5 @@
 /* Who gets the next message: prefetch, priorities, single active consumer, the port's window. */
+#include "node/queue/machine/queues/annotation_limit.h"
 #include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
@@ -16,13 +17,13 @@ bool port_has_room(const struct machine_port *p, const struct queue *q)
 /* The active consumer takes no more once one with a higher priority is there ... */
 static bool must_yield(const struct queue *q)
 {
-    return LIST_ITEM(q->consumers.next, struct consumer, queue_link)->priority > q->active->priority;
+    return consumer_rank(LIST_ITEM(q->consumers.next, struct consumer, queue_link)) > consumer_rank(q->active);
 }
 
 /* ... and hands over when it holds nothing any more: no message overtakes another on the way. */
 static void yield(struct queue *q)
 {
-    if (!q->settings.single_active_consumer || !q->active || q->active->unacked || !must_yield(q)) return;
+    if (!queue_has_single_active(q) || !q->active || q->active->unacked || !must_yield(q)) return;
     choose_active(q);
     queue_restart_search(q);
 }
@@ -30,13 +31,13 @@ static void yield(struct queue *q)
 /* Such a consumer must not get newer messages while older ones may still return from a transaction. */
 static bool keeps_order(const struct consumer *c)
 {
-    return c->queue->settings.single_active_consumer || (c->flags & ATTACH_EXCLUSIVE);
+    return queue_has_single_active(c->queue) || (c->flags & ATTACH_EXCLUSIVE);
 }
 
 bool consumer_can_take(const struct consumer *c)
 {
     const struct machine_port *p = c->port;
-    if (c->queue->settings.single_active_consumer && (c->queue->active != c || must_yield(c->queue))) return false;
+    if (queue_has_single_active(c->queue) && (c->queue->active != c || must_yield(c->queue))) return false;
     if (c->queue->orphaned && keeps_order(c)) return false;
     if (c->prefetch && c->unacked >= (uint64_t)c->prefetch + c->prepared) return false;
     if ((c->flags & ATTACH_CREDIT) && c->credit.delivered == c->credit.limit) return false;
@@ -208,6 +209,7 @@ bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects
     }
     if (q->parts.pending && pacing_waits_for_targets(m, q, &next)) return false;
     if (q->delayed_count && pacing_waits_for_retries(m, q, &next)) return false;
+    if (q->annotated && annotation_limit_holds_back(m, q, &next)) return false;
     struct consumer *c = next.consumer;
     if (c->port->window.bytes && !window_admit(c, next.slot, effects)) {
         pacing_undo_choice(q, &next);

@@ -4,6 +4,7 @@
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/port_id.h"
+#include "node/queue/machine/queues/annotation_limit.h"
 #include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/owed.h"
@@ -20,6 +21,7 @@ enum { SMALL_MESSAGE_MAX = 64 << 10 /* bytes; who sends more does not count mill
  * delays messages would be deleted before it has dead-lettered them. */
 static uint64_t expiry(struct queue_machine *m, struct queue *q, uint64_t ttl_ms)
 {
+    if (ttl_ms == ENQUEUE_TTL_EXPIRED && machine_has(m, SINCE_EXPIRED_ARRIVALS)) return m->now_ms > 1 ? m->now_ms - 1 : 1;
     uint64_t ttl = q->settings.message_ttl_ms >= 0 ? (uint64_t)q->settings.message_ttl_ms : UINT64_MAX;
     if (ttl_ms < ttl) ttl = ttl_ms;
     if (ttl == UINT64_MAX) return 0;
@@ -365,7 +367,7 @@ static void release_own_key(struct queue *q, struct machine_port *port, const st
 static bool would_drop_head(struct queue_machine *m, struct queue *q, const struct content *message)
 {
     if (q->settings.overflow != OVERFLOW_DROP_HEAD || !is_full(q, (uint32_t)message->body.size)) return false;
-    if (q->ready || unacked_limit_stops_new(m, q) || pacing_lacks_memory(m, q)) return true;
+    if (q->ready || unacked_limit_stops_new(m, q) || pacing_lacks_memory(m, q) || annotation_limit_slows(m, q)) return true;
     queue_deliver(m, q, NULL); /* It delivers nothing, but completes a pending change of the single active consumer. */
     if (!next_consumer(q) || q->selections) return true; /* It may match no selector. */
     return q->groups && !groups_may_deliver(q, group_key_in(m, q, message));

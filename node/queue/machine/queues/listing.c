@@ -113,7 +113,7 @@ bool queue_machine_next_consumer(const struct queue_machine *m, uint64_t id, uin
                                     .port_held = (uint32_t)c->port->held,
                                     .flags = c->flags,
                                     .priority = c->priority,
-                                    .active = !q->settings.single_active_consumer || q->active == c};
+                                    .active = !queue_has_single_active(q) || q->active == c};
         return true;
     }
     return false;

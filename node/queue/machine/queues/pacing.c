@@ -53,13 +53,19 @@ static uint32_t pending_bound(const struct queue_machine *m, uint64_t source, ui
     return (uint32_t)u64_min(bound, forwarding_source_limit(m, source));
 }
 
+uint64_t pacing_pending(const struct queue_machine *m, const struct queue *q)
+{
+    CHECK(q->parts.moving <= q->parts.pending);
+    return q->parts.pending - (machine_has(m, SINCE_MOVES_PAUSE_NOTHING) ? q->parts.moving : 0);
+}
+
 uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q)
 {
     if (!queue_dead_letters(q) || !machine_has(m, SINCE_PACED_REMOVALS)) return UINT32_MAX;
     uint64_t source = q->owed ? q->owed->source : q->id;
     const struct queue *oldest = remnant_oldest(m, source);
     if (oldest && oldest != q) return 0; /* Dead letters keep their order. */
-    uint64_t pending = oldest ? former_route_pending(m, source) : q->parts.pending;
+    uint64_t pending = oldest ? former_route_pending(m, source) : pacing_pending(m, q);
     uint32_t bound = pending_bound(m, source, 1);
     return pending < bound ? bound - (uint32_t)pending : 0;
 }
@@ -67,12 +73,12 @@ uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q)
 bool pacing_is_backed_up(const struct queue_machine *m, const struct queue *q)
 {
     return q->settings.has_dead_letter_exchange && machine_has(m, SINCE_PACED_REMOVALS) &&
-           q->parts.pending >= pending_bound(m, q->id, CLIENT_STEPS);
+           pacing_pending(m, q) >= pending_bound(m, q->id, CLIENT_STEPS);
 }
 
 bool pacing_lacks_memory(const struct queue_machine *m, const struct queue *q)
 {
-    return q->settings.has_dead_letter_exchange && q->parts.pending >= forwarding_source_limit(m, q->id);
+    return q->settings.has_dead_letter_exchange && pacing_pending(m, q) >= forwarding_source_limit(m, q->id);
 }
 
 void pacing_retry(struct queue_machine *m, struct queue *q)

@@ -26,6 +26,9 @@ enum { PACING_DUE_RETRIES_MAX = 16384 };
 uint32_t pacing_scale(const struct queue_machine *m, uint32_t bound);
 /* Has the queue's timer make another delivery attempt after `delay_ms`, which must not be 0, or earlier. */
 void pacing_postpone_delivery(struct queue_machine *m, struct queue *q, uint64_t delay_ms);
+/* Returns the queue's pending messages that its deliveries and removals may have to wait for. Moved messages are not among
+ * them: they have their own bound, and may be waiting for space in this very queue. */
+uint64_t pacing_pending(const struct queue_machine *m, const struct queue *q);
 /* Returns how many more messages the queue's length limit and expiry may dead-letter now. */
 uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q);
 /* Returns whether the length limit may remove one message, and counts it. Otherwise postpones the trimming. */

@@ -20,6 +20,6 @@ void queue_park(struct queue_machine *m, struct queue *q, uint8_t level, uint64_
 bool queue_waits_for_parking(const struct queue_machine *m, const struct queue *q)
 {
     uint32_t bound = pacing_scale(m, PARKING_BACKLOG_MAX);
-    if (q->parts.pending < bound) return false;
+    if (pacing_pending(m, q) < bound) return false;
     return q->settings.parks_at_delivery_limit || forwarding_parking_backlog(m, q->id) >= bound;
 }

@@ -36,7 +36,7 @@ struct consumer {
     struct credit credit;
     struct group_owner groups;
     struct selection *selection; /* NULL: it has no selector */
-    struct list queue_link;      /* queue.consumers: by priority, then round robin */
+    struct list queue_link;      /* queue.consumers: by consumer_rank(), then round robin */
     struct list port_link;       /* machine_port.consumers */
 };
 
@@ -186,6 +186,7 @@ struct queues_state {
     size_t timer_count, timer_capacity;
     uint64_t *due; /* the IDs of the queues whose timers are being run */
     size_t due_count, due_capacity;
+    bool is_committing;     /* The held commands of a transaction are being applied. */
     uint64_t deliver_at_ms; /* of the COMMAND_MODIFY that is being applied; otherwise 0 */
     struct pile pinned;     /* struct pinned_slot */
     struct page **indexed;  /* pages whose index the running checkpoint writes */
@@ -249,6 +250,9 @@ static inline void lease_start(struct queue *q, uint64_t at_ms)
 /* --- annotations.c --- */
 struct command_modify;
 void annotations_add(struct queue_machine *m, struct queue *q, uint64_t place, const struct command_modify *c);
+uint64_t annotations_size_of(const struct queue *q); /* as encoded */
+/* Returns by how many bytes annotations_add() would make the annotations of the message grow. */
+uint64_t annotations_growth(const struct queue *q, uint64_t place, struct slice added);
 void annotations_move(struct queue *from, struct queue *to, uint64_t place); /* No limit applies. */
 struct slice annotations_at(const struct queue *q, uint64_t place); /* Empty if the message has none. */
 struct blob *annotations_take(struct queue *q, uint64_t place);     /* The caller gets the reference; may be NULL. */
@@ -299,6 +303,18 @@ void enqueue_aborted(struct queue_machine *m, const struct command_enqueue *c);
 /* --- deliver.c --- */
 bool port_has_room(const struct machine_port *p, const struct queue *q); /* in its window */
 bool consumer_can_take(const struct consumer *c);
+/* Returns true if only `q->active` gets messages, because of the queue's settings or of ATTACH_SINGLE_ACTIVE. Consumers with
+ * that flag come first in the list. */
+static inline bool queue_has_single_active(const struct queue *q)
+{
+    if (q->settings.single_active_consumer) return true;
+    return !list_empty(&q->consumers) && (LIST_ITEM(q->consumers.next, struct consumer, queue_link)->flags & ATTACH_SINGLE_ACTIVE);
+}
+/* Orders consumers: ATTACH_SINGLE_ACTIVE goes before any priority. */
+static inline int64_t consumer_rank(const struct consumer *c)
+{
+    return c->priority + (c->flags & ATTACH_SINGLE_ACTIVE ? INT64_C(1) << 32 : 0);
+}
 struct consumer *next_consumer(const struct queue *q); /* whose turn it is; NULL: nobody can take more */
 void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects);
 /* The same for a message that has just been added. */

@@ -17,6 +17,7 @@ struct queue_parts {
     struct ledger_counts ledger;
     struct inbox inbox;
     uint64_t pending;            /* messages that have left the queue, and that their targets have not accepted yet */
+    uint64_t moving;             /* those of them that are being moved */
     struct queue_stream *stream; /* NULL unless it is a stream, or has ever retained messages for replay */
     struct trace *trace;         /* NULL unless it is being traced */
     struct mqtt_record *mqtt_record; /* NULL unless an MQTT session keeps it */

@@ -95,7 +95,7 @@ void retry_later(struct queue_machine *m, struct queue *q, uint8_t level, uint64
 /* Several consumers share no order, and one failing message should not stop them all. */
 bool retry_holds_queue(const struct queue *q)
 {
-    return retry_time(q) <= q->ordered_until_ms && (q->consumer_count == 1 || q->settings.single_active_consumer);
+    return retry_time(q) <= q->ordered_until_ms && (q->consumer_count == 1 || queue_has_single_active(q));
 }
 
 void retry_review_hold(struct queue *q, struct effects *effects)

@@ -92,7 +92,9 @@ static void finish(struct queue_machine *m, struct machine_port *port, enum outc
     uint64_t applying = m->ports.applying;
     m->ports.applying = port->base.id; /* Traces name the client. */
     m->publish_series++;
+    m->queueing->is_committing = true;
     for (size_t i = 0; i < t->count; i++) apply_held(m, port, t, &t->commands[i], outcome, effects);
+    m->queueing->is_committing = false;
     m->ports.applying = applying;
     transaction_destroy(m, t);
     if (port->is_orphan) remove_orphan(m, port, effects);

@@ -1,6 +1,7 @@
 /* Decides whether a Raft group can commit its share of a transaction. */
 #include "base/u64.h"
 #include "node/queue/machine/held/held.h"
+#include "node/queue/machine/queues/annotation_limit.h"
 #include "node/queue/machine/queues/transaction.h"
 
 /* What the messages that have been checked so far would add to a queue that rejects publishes. */
@@ -133,6 +134,7 @@ bool transaction_can_commit(struct queue_machine *m, struct machine_port *port, 
         const struct held_command *held = &t->commands[i];
         if (held->type == COMMAND_ENQUEUE) can_commit = can_store(m, t, held, &tally, effects);
         else if (held->type == COMMAND_SETTLE || held->type == COMMAND_MODIFY) can_commit = can_settle(port, held);
+        if (held->type == COMMAND_MODIFY && annotation_limit_find_excess(m, port, held_command_head(t, held))) can_commit = false;
     }
     free_values(&tally.demands);
     free_values(&tally.halves);

@@ -1,8 +1,11 @@
 /* The outcomes released and modified: delivery counts, delivery times, and annotations that stay with a message. */
 #include "node/queue/machine/annotations.h"
 
+#include "node/queue/machine/core/compat.h"
+#include "node/queue/machine/credit.h"
 #include "node/queue/machine/move.h"
 #include "node/queue/machine/strict_limit.h"
+#include "node/queue/machine/transaction_command.h"
 #include "node/queue/machine/window.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
@@ -205,6 +208,86 @@ static void a_delivery_time_takes_the_place_of_the_delayed_retry(void **state)
     hears(b, "1:deliver c1 #4 a again");
 }
 
+/* --- From feature level 16 on --- */
+
+enum { LARGE_BYTES = 8000, FILLING = (ANNOTATIONS_ASSURED_BYTES / LARGE_BYTES) + 1, RETRY_MS = 5000 };
+
+static void encode_large(struct bench *b, uint8_t outcome, uint64_t dseq, uint64_t deliver_at_ms)
+{
+    static const uint8_t value[LARGE_BYTES];
+    struct buf large = {0};
+    buf_put_counted(&large, slice_str("k"));
+    buf_put_counted(&large, slice_of(value, sizeof value));
+    command_modify_encode(begin(b, 1), &(struct command_modify){outcome, dseq, dseq, deliver_at_ms, buf_slice(&large)});
+    end(b, 1);
+    buf_close(&large);
+}
+
+/* The consumer holds `count` messages, and then a replica limits the annotations. */
+static void hold_under_limit(struct bench *b, unsigned count, enum state_kind kind)
+{
+    configure(b, 1, with_dead_letters());
+    machine_upgrade(b->queues, MACHINE_VERSION_1_3);
+    attach_as(b, 1, &(struct command_attach){.queue = 1, .consumer = 1, .flags = ATTACH_CREDIT});
+    command_credit_encode(begin(b, 1), &(struct command_credit){1, 1, 1000});
+    end(b, 1);
+    for (unsigned i = 0; i < count; i++) publish(b, 1, "a");
+    limit_owner(b, 3, state_key_of_queue(kind, 1));
+}
+
+static void a_limit_slows_the_consumers_and_omits_nothing(void **state)
+{
+    struct bench *b = *state;
+    hold_under_limit(b, FILLING + 1, STATE_ANNOTATIONS);
+    for (uint64_t dseq = 1; dseq <= FILLING + 1; dseq++) encode_large(b, SETTLE_RELEASE, dseq, b->now_ms + RETRY_MS);
+    publish(b, 1, "new");
+    counts(b, 1, 1, 0);
+    restart(b);
+    pass(b, RETRY_MS);
+    counts(b, 1, FILLING + 1, 1);
+    for (uint64_t dseq = FILLING + 2; dseq <= 2 * (uint64_t)(FILLING + 1); dseq++) {
+        assert_true(stat_of(b, 1).unacked > 0);
+        ack(b, 1, dseq);
+    }
+    counts(b, 1, 0, 1);
+    assert_int_equal(queue_machine_state_bytes(b->queues, STATE_ANNOTATIONS), 0);
+}
+
+static void a_consumer_that_overruns_the_strict_limit_is_cancelled(void **state)
+{
+    struct bench *b = *state;
+    hold_under_limit(b, FILLING + 1, STATE_ALL_ANNOTATIONS);
+    for (uint64_t dseq = 1; dseq <= FILLING; dseq++) encode_large(b, SETTLE_RELEASE, dseq, b->now_ms + RETRY_MS);
+    assert_true(first_effect(b, EFFECT_CANCELLED)->cancelled.timeout_ms == CANCELLED_FOR_ANNOTATIONS);
+    restart(b);
+    encode_large(b, SETTLE_REJECT, FILLING + 1, 0);
+    counts(b, 1, 2, 0);
+    assert_int_equal(stat_of(b, 1).dead_letters_pending, 0);
+}
+
+static void the_only_delivery_keeps_its_annotations_beyond_the_strict_limit(void **state)
+{
+    struct bench *b = *state;
+    hold_under_limit(b, FILLING, STATE_ALL_ANNOTATIONS);
+    for (uint64_t dseq = 1; dseq < FILLING; dseq++) encode_large(b, SETTLE_RELEASE, dseq, b->now_ms + RETRY_MS);
+    encode_large(b, SETTLE_RELEASE, FILLING, 0);
+    assert_true(first_effect(b, EFFECT_DELIVER)->text.size > LARGE_BYTES);
+}
+
+static void a_commit_that_would_overrun_the_strict_limit_is_refused(void **state)
+{
+    struct bench *b = *state;
+    hold_under_limit(b, FILLING + 1, STATE_ALL_ANNOTATIONS);
+    for (uint64_t dseq = 1; dseq < FILLING; dseq++) encode_large(b, SETTLE_RELEASE, dseq, b->now_ms + RETRY_MS);
+    command_transaction_encode(begin(b, 1), &(struct command_transaction){TRANSACTION_OP_HOLD});
+    end(b, 1);
+    encode_large(b, SETTLE_RELEASE, FILLING, 0);
+    command_transaction_encode(begin(b, 1), &(struct command_transaction){TRANSACTION_OP_DECIDE, 1});
+    end(b, 1);
+    assert_non_null(strstr(bench_line(b), "refused"));
+    counts(b, 1, 0, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -217,6 +300,10 @@ int main(void)
         BENCH_TEST(a_limit_leaves_a_queue_its_assured_bytes_and_its_rejections),
         BENCH_TEST(the_strict_limit_only_lets_them_be_replaced),
         BENCH_TEST(a_delivery_time_takes_the_place_of_the_delayed_retry),
+        BENCH_TEST(a_limit_slows_the_consumers_and_omits_nothing),
+        BENCH_TEST(a_consumer_that_overruns_the_strict_limit_is_cancelled),
+        BENCH_TEST(the_only_delivery_keeps_its_annotations_beyond_the_strict_limit),
+        BENCH_TEST(a_commit_that_would_overrun_the_strict_limit_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -364,7 +364,8 @@ static inline void bench_put_effect(struct bench *b, const struct effect *e)
     static const char *const codes[] = {"ok", "empty", "not-found", "exclusive", "in-use", "not-empty", "invalid"};
     static const char *const reasons[] = {
         "rejected", "expired", "maxlen",    "delivery-limit", "due",  "history",   "committed", "given-up", "question",
-        "outcome",  "moved",   "published", "retaining",      "copy", "departure", "storing",   "refused",  "targeted", "control"};
+        "outcome",  "moved",   "published", "retaining",      "copy", "departure", "storing",   "refused",  "targeted", "control",
+        "over-limit", "turned-down", "resumed"};
     _Static_assert(sizeof reasons / sizeof reasons[0] == PENDING_KINDS, "every kind has a name");
     unsigned long long number = e->number, queue = e->queue;
     if (e->type == EFFECT_APPLIED) return;

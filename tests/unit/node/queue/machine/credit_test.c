@@ -1,6 +1,7 @@
 /* Link credit: limits, drain, and the flag of a single active consumer. */
 #include "node/queue/machine/credit.h"
 
+#include "node/queue/machine/core/compat.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 static void attach_link(struct bench *b, unsigned port, int32_t priority)
@@ -170,6 +171,43 @@ static void credit_for_another_kind_of_consumer_is_ignored(void **state)
     hears(b, "1:deliver c1 #1 a");
 }
 
+static void attach_exclusively(struct bench *b, unsigned port, int32_t priority)
+{
+    attach_as(b, port, &(struct command_attach){.queue = 1, .consumer = 1, .flags = ATTACH_SINGLE_ACTIVE, .priority = priority});
+}
+
+static void consumers_that_ask_to_be_alone_take_turns_before_the_others(void **state)
+{
+    struct bench *b = *state;
+    declare(b, 1);
+    attach_exclusively(b, 2, 0);
+    hears(b, "2:invalid");
+    machine_upgrade(b->queues, MACHINE_VERSION_1_3);
+    attach_link(b, 1, INT32_MAX);
+    grant(b, 1, 1, 10, false);
+    publish(b, 1, "a");
+    attach_exclusively(b, 2, -1);
+    hears(b, "2:ok 0 0; 1:credit c1 request 1 delivered 1 available 0 waiting");
+    attach_exclusively(b, 3, -1);
+    publish(b, 1, "b");
+    hears(b, "2:deliver c1 #1 b");
+    restart(b);
+    publish(b, 1, "c");
+    hears(b, "2:deliver c1 #2 c");
+    attach_exclusively(b, 4, 0);
+    publish(b, 1, "d");
+    hears(b, "");
+    settle(b, 2, SETTLE_ACK, 1, 2);
+    hears(b, "4:deliver c1 #1 d");
+    detach(b, 2, 1);
+    close_port(b, 4);
+    assert_non_null(strstr(bench_line(b), "3:deliver c1 #1 d again"));
+    detach(b, 3, 1);
+    hears(b, "3:ok 0 0; 1:credit c1 request 1 delivered 1 available 0");
+    publish(b, 1, "e");
+    hears(b, "1:deliver c1 #2 e");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -182,6 +220,7 @@ int main(void)
         BENCH_TEST(consumers_are_told_when_they_become_active_and_when_they_stop),
         BENCH_TEST(only_a_consumer_with_credit_is_told_the_time_left),
         BENCH_TEST(credit_for_another_kind_of_consumer_is_ignored),
+        BENCH_TEST(consumers_that_ask_to_be_alone_take_turns_before_the_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* Messages with a time to live. */
+#include "node/queue/machine/core/compat.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 static void put_for(struct bench *b, const char *body, uint64_t ttl_ms)
@@ -214,6 +215,19 @@ static void the_clock_of_the_machine_does_not_go_back(void **state)
     counts(b, 1, 0, 0);
 }
 
+static void a_message_that_arrives_expired_is_not_given_to_a_waiting_consumer(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = plain_settings();
+    s.has_dead_letter_exchange = true;
+    configure(b, 1, s);
+    machine_upgrade(b->queues, MACHINE_VERSION_1_3);
+    attach(b, 1, 1, 1, 0);
+    publish_message(b, 2, 1, (struct message){.body = "late", .ttl_ms = ENQUEUE_TTL_EXPIRED});
+    assert_non_null(strstr(bench_line(b), "q1 expired late"));
+    counts(b, 1, 0, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -231,6 +245,7 @@ int main(void)
         BENCH_TEST(times_go_on_after_a_restart),
         BENCH_TEST(a_time_near_for_ever_is_for_ever),
         BENCH_TEST(the_clock_of_the_machine_does_not_go_back),
+        BENCH_TEST(a_message_that_arrives_expired_is_not_given_to_a_waiting_consumer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

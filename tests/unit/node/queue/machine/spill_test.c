@@ -1,6 +1,7 @@
 /* Pending messages whose targets are stuck, with the test in the place of the leader. */
 #include "base/random.h"
 #include "node/queue/machine/annotations.h"
+#include "node/queue/machine/move.h"
 #include "node/queue/machine/strict_limit.h"
 #include "node/queue/machine/walk.h"
 #include "node/queue/machine/window.h"
@@ -448,6 +449,21 @@ static void only_the_delayed_exchange_with_a_backlog_waits_for_memory(void **sta
     assert_int_equal(queue_machine_postponed(b->queues), 0);
 }
 
+static void moved_messages_that_return_to_a_full_queue_do_not_stop_its_consumers(void **state)
+{
+    struct bench *b = start_limited(*state);
+    struct command_move move = {.queue = SOURCE, .target = FIRST_TARGET, .count = PENDING_ASSURED};
+    machine_upgrade(b->queues, MACHINE_VERSION_1_3);
+    for (unsigned i = 0; i < PENDING_ASSURED + 1; i++) publish(b, SOURCE, "m");
+    for (unsigned i = 0; i < move.count; i++) move.places[i] = move_place(0, i);
+    command_move_encode(begin_system(b), &move);
+    end_system(b);
+    assert_int_equal(stat_of(b, SOURCE).dead_letters_pending, PENDING_ASSURED);
+    restart(b);
+    attach(b, CONSUMER_PORT, SOURCE, 1, 1);
+    counts(b, SOURCE, 0, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -460,6 +476,7 @@ int main(void)
         BENCH_TEST(consumers_wait_while_a_replica_lacks_memory_for_their_rejections),
         BENCH_TEST(the_limit_of_another_vhost_stops_no_consumer),
         BENCH_TEST(only_the_delayed_exchange_with_a_backlog_waits_for_memory),
+        BENCH_TEST(moved_messages_that_return_to_a_full_queue_do_not_stop_its_consumers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
