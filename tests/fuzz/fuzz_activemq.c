@@ -1,5 +1,6 @@
 // room: node_protocols_stomp
 /* ActiveMQ's destination names, in the syntax of JMS and of STOMP. The input is also read as the headers of a message. */
+#include "base/split.h"
 #include "node/protocols/rules/activemq.h"
 #include "node/protocols/stomp/destination.h"
 
@@ -37,6 +38,19 @@ static void read_stomp(struct slice text)
     }
 }
 
+static void read_options(struct slice text)
+{
+    struct activemq_options options = {0};
+    struct refusal refusal;
+    struct slice name = text;
+    struct slice rest = activemq_cut_options(&name);
+    CHECK(name.size + (rest.size ? 1 + rest.size : 0) == text.size);
+    CHECK(!activemq_has_options(name));
+    CHECK(activemq_read_options(rest, &options, &refusal) != RULE_WAIT);
+    name = split_next(&text, ':');
+    CHECK(activemq_read_option_header(name, text, &options, &refusal) != RULE_WAIT);
+}
+
 static struct topology *topology_of(void *self)
 {
     return self;
@@ -51,6 +65,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct principal principal = {.backend = &backend};
     if (size <= TOPOLOGY_NAME_MAX) read_name((struct activemq_name){text, size % 2});
     read_stomp(text);
-    CHECK(activemq_read_delay(&principal, text) <= AMQP_DELAY_MS_MAX);
+    read_options(text);
+    uint64_t delay_ms;
+    if (activemq_read_delay(&principal, text, &delay_ms, &(struct refusal){0}) == RULE_DONE) CHECK(delay_ms <= AMQP_DELAY_MS_MAX);
     return 0;
 }

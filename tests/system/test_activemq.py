@@ -146,14 +146,14 @@ def test_dead_letter_queue() -> None:
 
 
 def test_jms_conventions() -> None:
-    """JMS clients get virtual topics, wildcards, lists and scheduled delays within their permissions, and the rest is ignored"""
+    """JMS clients get virtual topics, wildcards, lists and scheduled delays within their permissions, and the rest is refused"""
     with kit.cluster(nodes=1, settings=SMALL) as cluster:
         node = cluster.nodes[0]
         add_user(Api(node), "limited", "guest", "policymaker", **dict.fromkeys(PERMISSIONS, r"open|^amq\."))
         Api(node).ensure("/topic-permissions/%2F/limited", {"exchange": "amq.topic", "write": "open", "read": "open"})
         run_proton(node, "unsupported", "virtual_topics", "wildcards", "composites", "literal_names", "scheduler", "permissions",
-                   "literal_topics", "scheduled_expiry")
-        assert all(f'what="{what}"' in kit.read_log(node) for what in ("orders.>", "AMQ_SCHEDULED_CRON", "AMQ_SCHEDULED_DELAY"))
+                   "literal_topics", "scheduled_expiry", "exclusive_consumers")
+        assert 'what="AMQ_SCHEDULED_CRON"' in kit.read_log(node)
         Api(node).ensure("/queues/%2F/Consumer.E.VirtualTopic.early", {"durable": True})
         assert Api(node, "limited", "guest")("PUT", "/queues/%2F/Consumer.F-open.VirtualTopic.early", {"durable": True}).status == 201
         Api(node).ensure("/policies/%2F/parts",
@@ -222,11 +222,132 @@ def test_stomp_conventions() -> None:
         assert collect(consumer, 1) == {"one": [b"once"]}
         publisher.send("SUBSCRIBE", {"id": "queues", "destination": "/queue/one,/queue/two"})
         assert b"only one queue" in publisher.next().body
-        consumer.call("SUBSCRIBE", {"id": "named", "destination": "/topic/news", "activemq.subscriptionName": "mine"})
-        publisher.call("SEND", {"destination": "/topic/news"}, b"news")
-        assert collect(consumer, 1) == {"named": [b"news"]}
         ignored = re.findall(r'feature_ignored peer="[^"]+" user=guest vhost=/ what="([^"]+)"', kit.read_log(cluster.nodes[0]))
-        assert ignored == ["AMQ_SCHEDULED_CRON", "activemq.subscriptionName"]
+        assert ignored == ["AMQ_SCHEDULED_CRON"]
+
+
+def refusal(client: Any, command: str, headers: dict[str, Any]) -> bytes:
+    client.send(command, {**headers, "receipt": "refused"})
+    frame = client.next()
+    assert frame.command == "ERROR", frame
+    return bytes(frame.body)
+
+
+def check_durable_subscriptions(connect: Any) -> None:
+    """Warren and ActiveMQ must both pass this and the next two."""
+    named = {"id": "s", "activemq.subscriptionName": "all/mine"}
+    publisher = connect()
+
+    def subscribe(client_id: str, topic: str) -> Any:
+        client = connect(client_id)
+        client.call("SUBSCRIBE", {**named, "destination": f"/topic/{topic}", "ack": "client-individual"})
+        return client
+
+    def publish(topic: str, text: bytes) -> None:
+        publisher.call("SEND", {"destination": f"/topic/{topic}", "persistent": "true"}, text)
+
+    for client_id in "app", "other":
+        subscribe(client_id, "news").close()
+    publish("news", b"missed")
+    for client_id in "app", "other":
+        client = subscribe(client_id, "news")
+        assert client.next().body == b"missed"
+        client.close()
+    client = subscribe("app", "sport")
+    publish("news", b"old topic")
+    publish("sport", b"new topic")
+    assert client.next().body == b"new topic"
+    assert refusal(client, "UNSUBSCRIBE", named), "it has a consumer"
+    client.close()
+    client = connect("other")
+    client.call("UNSUBSCRIBE", named)
+    assert refusal(client, "UNSUBSCRIBE", named), "it is gone"
+    client.close()
+
+
+def check_exclusive_consumers(connect: Any) -> None:
+    publisher, consumers = connect(), []
+    for headers in {}, {"activemq.exclusive": "true"}, {"activemq.exclusive": "true"}:
+        consumers.append(connect())
+        consumers[-1].call("SUBSCRIBE", {"id": 1, "destination": "/queue/sole", **headers})
+    texts = [b"%d" % number for number in range(6)]
+    for active in 1, 2, 0:
+        for text in texts:
+            publisher.call("SEND", {"destination": "/queue/sole"}, text)
+        assert [consumers[active].next().body for _ in texts] == texts
+        consumers[active].call("UNSUBSCRIBE", {"id": 1})
+
+
+def check_expires(connect: Any) -> None:
+    publisher, consumer = connect(), connect()
+    consumer.call("SUBSCRIBE", {"id": "waiting", "destination": "/queue/fresh"})
+    now_ms = int(time.time() * 1000)
+    for queue, expires in ("fresh", 1000), ("fresh", now_ms + 600000), ("fresh", 0), ("stale", now_ms + 500), ("stale", 2 ** 62):
+        publisher.call("SEND", {"destination": f"/queue/{queue}", "expires": expires}, b"%d" % expires)
+    assert [int(consumer.next().headers["expires"]) for _ in range(2)] == [now_ms + 600000, 0]
+    expired_at = time.time() + 0.6
+    kit.wait_for("the message expires", lambda: time.time() > expired_at)
+    consumer.send("SUBSCRIBE", {"id": "late", "destination": "/queue/stale"})
+    assert int(consumer.next().body) == 2 ** 62
+
+
+def connector(address: tuple[str, int]) -> Any:
+    def connect(client_id: str = "") -> Connection:
+        client = Connection(*address)
+        login = {"accept-version": "1.2", "login": "guest", "passcode": "guest", "host": "/"}
+        client.send("CONNECT", {**login, "client-id": client_id} if client_id else login)
+        assert client.next().command == "CONNECTED"
+        return client
+    return connect
+
+
+def test_stomp_durable_subscriptions() -> None:
+    """A subscription with a client ID and a name collects messages while its client is away, and JMS shares it"""
+    with stomp_cluster() as cluster:
+        node = cluster.nodes[0]
+        connect = connector(node.stomp)
+        check_durable_subscriptions(connect)
+        named = {"id": "s", "activemq.subscriptionName": "all/mine", "destination": "/topic/sport"}
+        assert b"client-id" in refusal(connect(), "SUBSCRIBE", named)
+        assert b"too long" in refusal(connect("c" * 300), "SUBSCRIBE", named)
+        kit.wait_for("the consumer is gone", lambda: [one.get("consumers") for one in Api(node).get("/queues")] == [0])
+        client = connect("app")
+        client.call("SUBSCRIBE", named)
+        assert client.next().body == b"new topic"
+        assert b"exclusive" in refusal(connect("app"), "SUBSCRIBE", named)
+        assert b"in use" in refusal(connect("app"), "SUBSCRIBE", {**named, "destination": "/topic/other"})
+        assert b"in use" in refusal(connect("app"), "UNSUBSCRIBE", named)
+        client.call("UNSUBSCRIBE", {"id": "s"})
+        client.call("SEND", {"destination": "/topic/sport"}, b"for JMS")
+        run_proton(node, "subscription_of_stomp")
+        client.call("SUBSCRIBE", {**named, "durable": "true"})
+        assert sorted(one["name"][:19] for one in Api(node).get("/queues")) == ["durable-subscriptio", "stomp-subscription-"]
+
+
+def test_stomp_options() -> None:
+    """STOMP clients get exclusive consumers and `expires`, and are refused what would have no effect"""
+    with stomp_cluster() as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node = cluster.nodes[0]
+        connect = connector(node.stomp)
+        check_exclusive_consumers(connect)
+        check_expires(connect)
+        client = connect()
+        kit.declare(connection, "late")
+        kit.declare(connection, "timely", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "late"})
+        for name in "timely", "late":
+            client.call("SUBSCRIBE", {"id": name, "destination": f"/queue/{name}"})
+        client.call("SEND", {"destination": "/queue/timely", "expires": 1000, "expiration": 600000}, b"expired")
+        assert collect(client, 1) == {"late": [b"expired"]}
+
+        for name, options in ("ordinary", ""), ("sole", "?consumer.exclusive=true&consumer.prefetchSize=7"):
+            client.call("SUBSCRIBE", {"id": name, "destination": f"/queue/named{options}", "ack": "client"})
+        kit.wait_for("the listing", lambda: sorted(
+            (one["consumer_tag"], one["activity_status"], one["prefetch_count"]) for one in Api(node).get("/consumers")
+            if one["queue"]["name"] == "named") == [("T_ordinary", "waiting", 0), ("T_sole", "single_active", 7)])
+        for headers, text in ({"activemq.retroactive": "true"}, b"not supported"), ({"activemq.exclusive": "yes"}, b"true or false"), \
+                ({"destination": "/topic/ActiveMQ.Advisory.Queue"}, b"advisory"), ({"destination": "/queue/ActiveMQ.DLQ"}, b"amq.dlq"):
+            assert text in refusal(client, "SUBSCRIBE", {"id": "refused", "destination": "/topic/news", **headers})
+        assert b"milliseconds" in refusal(client, "SEND", {"destination": "/queue/named", "AMQ_SCHEDULED_DELAY": "soon"})
 
 
 def test_turned_off() -> None:
@@ -238,7 +359,7 @@ def test_turned_off() -> None:
         assert client.next().headers["message"] == "Invalid destination"
         client.call("SUBSCRIBE", {"id": 1, "destination": "/topic/prices.>"})
         for topic in "prices.eu", "prices.>":
-            client.send("SEND", {"destination": f"/topic/{topic}", "AMQ_SCHEDULED_DELAY": 3600000}, topic.encode())
+            client.send("SEND", {"destination": f"/topic/{topic}", "AMQ_SCHEDULED_DELAY": 3600000, "expires": 1}, topic.encode())
         assert client.next().body == b"prices.>"
 
 
@@ -291,6 +412,8 @@ def test_with_debians_activemq() -> None:
         for client in consumer, publisher:
             client.log_in()
         check_stomp_conventions(consumer, publisher)
+        for check in check_durable_subscriptions, check_exclusive_consumers, check_expires:
+            check(connector(("127.0.0.1", port)))
         texts = [f"order {number} ü".encode() for number in range(200)]
         for text in texts:
             publisher.call("SEND", {"destination": "/queue/jms/orders", "persistent": "true", "colour": "red"}, text)

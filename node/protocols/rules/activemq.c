@@ -4,6 +4,7 @@
 #include "node/formats/message/table.h"
 #include "node/protocols/rules/ignored.h"
 #include "router/jms.h"
+#include "router/members.h"
 
 /* --- Names --- */
 
@@ -19,13 +20,24 @@ static bool has_queue(struct activemq_name list)
     return false;
 }
 
-/* In version 1.0, subscriptions are bound to names such as "topic://news" and "London,UK". With another meaning,
+static bool has_syntax(struct activemq_name name, bool receives)
+{
+    return activemq_is_list(name.text) || activemq_has_options(name.text) || activemq_find_unsupported(name, receives);
+}
+
+static bool topic_has_syntax(struct slice topic)
+{
+    return has_syntax((struct activemq_name){topic, true}, true);
+}
+
+/* Earlier versions have bound subscriptions to names such as "topic://news" and "London,UK". With another meaning,
  * they would miss messages, or be replaced together with their backlog. A binding must not divert what is meant for a
  * queue, though. */
-static bool names_subscribed_topic(const struct principal *p, struct slice exchange, struct activemq_name name)
+bool activemq_name_is_taken(const struct principal *p, struct slice exchange, struct activemq_name name)
 {
-    return name.is_topic && !has_queue(name) &&
-           jms_topic_has_subscription(access_topology(p), access_vhost(p), exchange, name.text, activemq_is_list);
+    if (!name.is_topic) return names_existing_queue(p, name);
+    return !has_queue(name) &&
+           jms_topic_has_subscription(access_topology(p), access_vhost(p), exchange, name.text, topic_has_syntax);
 }
 
 static const char *find_unsupported(const struct principal *p, struct activemq_name part, bool receives)
@@ -46,27 +58,54 @@ static const char *find_unsupported_in_list(const struct principal *p, struct ac
     return receives && has_queue(list) && *count > 1 ? "a consumer can have several topics, but only one queue" : NULL;
 }
 
-enum rule_result activemq_resolve(struct principal *p, struct slice exchange, struct activemq_name *name, bool receives,
-                                  enum activemq_syntax *syntax)
+static enum rule_result read_syntax(struct principal *p, struct activemq_name *name, enum activemq_syntax *syntax,
+                                    struct activemq_options *options, struct refusal *refusal)
 {
+    bool receives = options != NULL;
     unsigned count = 1;
-    bool is_list = activemq_is_list(name->text) && !names_existing_queue(p, *name) &&
-                   !names_subscribed_topic(p, exchange, *name);
-    /* A queue may have the list as its name. */
-    if (is_list && !name->is_topic && access_when_current(p, RULE_DONE) == RULE_WAIT) return RULE_WAIT;
+    struct slice text = activemq_cut_options(&name->text);
+    if (receives && activemq_read_options(text, options, refusal) != RULE_DONE) return RULE_REFUSED;
+    bool is_list = activemq_is_list(name->text) && !names_existing_queue(p, *name);
     const char *reason =
         is_list ? find_unsupported_in_list(p, *name, receives, &count) : find_unsupported(p, *name, receives);
-    *syntax = ACTIVEMQ_LITERAL;
-    if (reason) {
-        ignored_report(p, IGNORED_DESTINATION, name->text, reason);
-    } else if (count > 1) {
+    if (reason)
+        return rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED, "'%.*s' cannot be used: %s", SLICE_ARG(name->text), reason);
+    if (count > 1) {
         name->is_topic |= receives;
         *syntax = ACTIVEMQ_LIST;
-    } else {
-        if (is_list) activemq_find_part(*name, 0, name);
-        if (receives && name->is_topic && activemq_ends_in_wildcard(name->text)) *syntax = ACTIVEMQ_WILDCARD;
+    } else if (is_list) {
+        activemq_find_part(*name, 0, name);
     }
     return RULE_DONE;
+}
+
+enum rule_result activemq_resolve(struct principal *p, struct slice exchange, struct activemq_name *name,
+                                  enum activemq_syntax *syntax, struct activemq_options *options,
+                                  struct refusal *refusal)
+{
+    bool receives = options != NULL;
+    *syntax = ACTIVEMQ_LITERAL;
+    if (has_syntax(*name, receives) && !activemq_name_is_taken(p, exchange, *name)) {
+        /* A queue with that name may have been declared just now. */
+        if (!name->is_topic && access_when_current(p, RULE_DONE) == RULE_WAIT) return RULE_WAIT;
+        if (read_syntax(p, name, syntax, options, refusal) != RULE_DONE) return RULE_REFUSED;
+    }
+    bool is_one_topic = receives && name->is_topic && *syntax == ACTIVEMQ_LITERAL;
+    if (is_one_topic && activemq_ends_in_wildcard(name->text) && !activemq_find_unsupported(*name, receives))
+        *syntax = ACTIVEMQ_WILDCARD;
+    return RULE_DONE;
+}
+
+enum rule_result activemq_check_exclusive(const struct principal *p, const struct queue_record *queue,
+                                          const struct activemq_options *options, struct refusal *refusal)
+{
+    if (!options->is_exclusive) return RULE_DONE;
+    if (queue->is_log)
+        return rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED, "stream '%.*s' cannot have an exclusive consumer",
+                           SLICE_ARG(queue->name));
+    if (topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1_3) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED,
+                       "exclusive consumers require feature level %d; upgrade all nodes first", LEVEL_OF_VERSION_1_3);
 }
 
 /* --- Composite destinations --- */
@@ -167,20 +206,23 @@ void activemq_ignore_schedule(struct principal *p, const char *name)
     ignored_report(p, IGNORED_SCHEDULE, slice_str(name), "only a delay is supported, so the message is delivered once");
 }
 
-uint64_t activemq_read_delay(struct principal *p, struct slice headers)
+enum rule_result activemq_read_delay(struct principal *p, struct slice headers, uint64_t *delay_ms,
+                                     struct refusal *refusal)
 {
     static const char *const unsupported[] = {"AMQ_SCHEDULED_CRON", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_REPEAT",
                                               "AMQ_SCHEDULER_ACTION"};
     static const char prefix[] = "AMQ_SCHEDULE";
-    struct slice name = slice_str(ACTIVEMQ_DELAY_HEADER);
     struct amqp_value v;
     int64_t number;
-    if (!headers.size || !memmem(headers.data, headers.size, prefix, sizeof prefix - 1)) return 0;
+    *delay_ms = 0;
+    if (!headers.size || !memmem(headers.data, headers.size, prefix, sizeof prefix - 1)) return RULE_DONE;
     for (size_t i = 0; i < sizeof unsupported / sizeof *unsupported; i++)
         if (asks_for_something(headers, unsupported[i])) activemq_ignore_schedule(p, unsupported[i]);
-    if (!asks_for_something(headers, ACTIVEMQ_DELAY_HEADER)) return 0;
+    if (!asks_for_something(headers, ACTIVEMQ_DELAY_HEADER)) return RULE_DONE;
     CHECK(amqp_table_find(headers, ACTIVEMQ_DELAY_HEADER, &v));
-    if (amqp_mark_number(&v, &number) && number <= (int64_t)AMQP_DELAY_MS_MAX) return number > 0 ? (uint64_t)number : 0;
-    ignored_report(p, IGNORED_DELAY, name, "it must be a number of milliseconds, up to ten years");
-    return 0;
+    if (!amqp_mark_number(&v, &number) || number > (int64_t)AMQP_DELAY_MS_MAX)
+        return rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED,
+                           ACTIVEMQ_DELAY_HEADER " must be a number of milliseconds, up to ten years");
+    if (number > 0) *delay_ms = (uint64_t)number;
+    return RULE_DONE;
 }

@@ -1,20 +1,30 @@
 /* ActiveMQ's conventions as bindings, routing keys and delays. The protocols decide which clients get them.
- * What Warren does not support is ignored and logged.
+ * What Warren does not support is refused, apart from schedules, which are ignored and logged.
  *
  * Thread: the session's. All arguments are borrowed. `exchange` is the exchange of the protocol's topics. */
 #ifndef WARREN_NODE_RULES_ACTIVEMQ_H
 #define WARREN_NODE_RULES_ACTIVEMQ_H
 
 #include "node/protocols/rules/activemq_name.h"
+#include "node/protocols/rules/activemq_options.h"
 #include "node/protocols/rules/declare.h"
 #include "node/protocols/rules/publish.h"
 
 #define ACTIVEMQ_DELAY_HEADER "AMQ_SCHEDULED_DELAY"
 
-/* Decides what a JMS client means by `name`. It is literal if Warren does not support that, or if a queue or a
- * subscription has that very name. A list with one part becomes that part. May wait, but never refuses. */
-enum rule_result activemq_resolve(struct principal *p, struct slice exchange, struct activemq_name *name, bool receives,
-                                  enum activemq_syntax *syntax);
+/* Returns true if a queue or a subscription has this very name, which ActiveMQ's syntax therefore does not apply to. */
+bool activemq_name_is_taken(const struct principal *p, struct slice exchange, struct activemq_name name);
+
+/* Decides what a JMS client means by `name`, and refuses it if Warren does not support that. The name loses its options,
+ * and a list with one part becomes that part. `options` is NULL for a producer. May wait. The results are only valid with
+ * RULE_DONE. */
+enum rule_result activemq_resolve(struct principal *p, struct slice exchange, struct activemq_name *name,
+                                  enum activemq_syntax *syntax, struct activemq_options *options,
+                                  struct refusal *refusal);
+
+/* Checks that `queue` can have an exclusive consumer, if the options ask for one. Never waits. */
+enum rule_result activemq_check_exclusive(const struct principal *p, const struct queue_record *queue,
+                                          const struct activemq_options *options, struct refusal *refusal);
 
 /* Checks that the client may publish to every part of `list`, whose queues need not exist yet. */
 enum rule_result activemq_check_targets(struct principal *p, struct slice exchange, struct activemq_name list,
@@ -37,8 +47,9 @@ enum rule_result activemq_plan_virtual(struct principal *p, struct slice exchang
                                        uint8_t space[TOPOLOGY_NAME_MAX], struct declare_plan *plan,
                                        struct refusal *refusal);
 
-/* Returns the delay in milliseconds that the scheduler's headers in this field table ask for, or 0. */
-uint64_t activemq_read_delay(struct principal *p, struct slice headers);
+/* Reads the delay that the scheduler's headers in this field table ask for, or 0. Refuses an invalid one. Never waits. */
+enum rule_result activemq_read_delay(struct principal *p, struct slice headers, uint64_t *delay_ms,
+                                     struct refusal *refusal);
 
 /* Logs that the client has asked for more than a delay, with the property or annotation `name`. */
 void activemq_ignore_schedule(struct principal *p, const char *name);

@@ -56,8 +56,6 @@ static struct slice virtual_topic_of(struct slice queue)
 const char *activemq_find_unsupported(struct activemq_name part, bool receives)
 {
     struct slice name = part.text;
-    if (contains(name, "?consumer.") || contains(name, "?producer."))
-        return "destination options are not supported; use the client's settings or a policy";
     if (split_begins(name, "temp-queue://") || split_begins(name, "temp-topic://"))
         return "a temporary destination cannot be named with a prefix";
     if (split_begins(name, "ActiveMQ.Advisory.") || split_begins(name, "ActiveMQ.Statistics."))

@@ -6,10 +6,7 @@
 #include "node/protocols/rules/access.h"
 
 enum ignored_kind {
-    IGNORED_DESTINATION,
-    IGNORED_DELAY,
     IGNORED_SCHEDULE,
-    IGNORED_SUBSCRIPTION_NAME,
     IGNORED_QUOTA,
 };
 

@@ -81,9 +81,13 @@ static enum stomp_progress open_vhost(struct stomp_session *s, const struct stom
     return stomp_follow(s, result, &refusal);
 }
 
-static enum stomp_progress start(struct stomp_session *s)
+static enum stomp_progress start(struct stomp_session *s, const struct stomp_frame *f)
 {
     uint8_t space[TOPOLOGY_NAME_MAX];
+    struct slice client_id = stomp_header(f, "client-id");
+    /* One that is too long for a queue's name stays too long, and is refused where it matters. */
+    if (client_id.size > STOMP_NAME_MAX) client_id.size = STOMP_NAME_MAX;
+    buf_set(&s->client_id, client_id);
     buf_set(&s->id, declare_generate_name(&s->principal, "session-", space));
     s->decoder.version = s->version;
     s->decoder.frame_max = s->settings->frame_max;
@@ -108,7 +112,7 @@ static enum stomp_progress connect_step(struct stomp_session *s, const struct st
     case OPEN_VHOST:
         return open_vhost(s, f);
     default:
-        return start(s);
+        return start(s, f);
     }
 }
 

@@ -8,8 +8,9 @@
 enum { DECLARED_MAX = 65536 /* queues that a connection remembers; beyond that, it declares them again */ };
 
 /* A value that should be a number but is none stays text, so that the rules refuse it with the usual error. */
-static void put_arguments(struct buf *table, const struct stomp_frame *f)
+void stomp_put_queue_arguments(struct buf *table, const struct stomp_frame *f, uint8_t kind)
 {
+    buf_clear(table);
     FOR_SETTINGS(row) {
         if (!(row->flags & IN_STOMP)) continue;
         struct slice text = split_trim(stomp_header(f, row->argument));
@@ -18,6 +19,8 @@ static void put_arguments(struct buf *table, const struct stomp_frame *f)
             amqp_table_put_value(table, slice_str(row->argument), &number);
         else if (text.data) amqp_table_put_string(table, row->argument, text);
     }
+    if (kind != STOMP_TO_QUEUE)
+        client_selector_put(table, SUBSCRIPTION_SELECTOR_ARGUMENT, client_selector_of(stomp_header(f, "selector")));
 }
 
 bool stomp_is_durable(const struct stomp_frame *f)
@@ -46,10 +49,7 @@ static enum stomp_progress submit(struct stomp_session *s, const struct queue_re
 enum stomp_progress stomp_declare(struct stomp_session *s, const struct stomp_frame *f, uint8_t kind, struct slice name)
 {
     struct queue_request request = {.name = name};
-    buf_clear(&s->table);
-    put_arguments(&s->table, f);
-    if (kind != STOMP_TO_QUEUE)
-        client_selector_put(&s->table, SUBSCRIPTION_SELECTOR_ARGUMENT, client_selector_of(stomp_header(f, "selector")));
+    stomp_put_queue_arguments(&s->table, f, kind);
     read_flags(f, kind, &request);
     bool described = s->table.size || stomp_header(f, "durable").data || stomp_header(f, "auto-delete").data ||
                      stomp_header(f, "exclusive").data;

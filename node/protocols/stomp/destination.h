@@ -28,6 +28,7 @@ struct stomp_destination {
     struct slice exchange; /* Empty for the kinds that name a queue. */
     struct slice key;      /* The routing key, or the queue's name. */
     uint8_t syntax;        /* enum activemq_syntax, of `key` */
+    struct slice options;  /* ActiveMQ's, once the session has cut them from `key`. */
     uint8_t exchange_space[STOMP_NAME_MAX], key_space[STOMP_NAME_MAX];
 };
 

@@ -34,7 +34,7 @@ static void begin_request(struct stomp_request *r, const struct stomp_frame *f, 
     struct slice receipt = stomp_header(f, "receipt");
     r->begun = true;
     r->step = r->part = 0;
-    r->has_created = false;
+    r->has_created = r->is_named = false;
     r->subscription = NULL;
     /* An ACK or NACK got its receipt when the transaction took it. */
     r->owes_receipt = receipt.data && (!replayed || slice_is(f->command, "SEND"));
@@ -153,7 +153,8 @@ bool stomp_read_destination(struct stomp_session *s, const struct stomp_frame *f
     bool valid = s->settings->activemq_conventions
                      ? stomp_destination_parse_activemq(text, s->settings->topic_exchange, d)
                      : stomp_destination_parse(text, s->settings->topic_exchange, d);
-    if (valid && d->kind != STOMP_TO_TEMP_QUEUE) return true;
+    d->options = (struct slice){0};
+    if (valid && d->kind != STOMP_TO_TEMP_QUEUE) return !s->settings->activemq_conventions || stomp_activemq_resolve(s, f, d);
     if (!text.data)
         stomp_reject(s, "Missing destination", NULL, "\"%.*s\" must include a 'destination' header\n",
                      SLICE_ARG(f->command));

@@ -7,9 +7,16 @@
 #include "node/protocols/rules/activemq.h"
 #include "node/protocols/stomp/headers.h"
 #include "node/protocols/stomp/session_internal.h"
+#include "router/members.h"
 #include "router/vhost_quota.h"
 
 enum { DECLARE_QUEUE, DECLARE_TEMP_QUEUE, ATTACH_TEMP_QUEUE };
+
+/* What ActiveMQ's headers say about a message, besides its expiration. */
+struct timing {
+    uint64_t delay_ms;
+    bool has_expired;
+};
 
 void stomp_await_confirm(struct stomp_session *s, struct slice id)
 {
@@ -21,7 +28,7 @@ void stomp_await_confirm(struct stomp_session *s, struct slice id)
 }
 
 static enum rule_result prepare(struct stomp_session *s, const struct stomp_destination *d,
-                                const struct publish_request *request, uint64_t delay_ms, struct publish_plan *plan,
+                                const struct publish_request *request, struct timing timing, struct publish_plan *plan,
                                 struct refusal *refusal)
 {
     struct activemq_name list = {.text = d->key};
@@ -30,9 +37,12 @@ static enum rule_result prepare(struct stomp_session *s, const struct stomp_dest
     result = d->syntax == ACTIVEMQ_LIST
                  ? activemq_prepare(&s->publisher, d->exchange, list, *request, s->conn.now_ms, plan, refusal)
                  : publish_prepare(&s->publisher, request, s->conn.now_ms, plan, refusal);
-    if (result != RULE_DONE || !delay_ms) return result;
-    result = publish_delay(&s->publisher, plan->message.publish.content.exchange, d->kind == STOMP_TO_TOPIC, delay_ms,
-                           plan, refusal);
+    /* With an expiration of 0 alone, a consumer that is waiting would still get the message. */
+    if (result == RULE_DONE && timing.has_expired && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_3)
+        plan->message.publish.ttl_ms = ENQUEUE_TTL_EXPIRED;
+    if (result != RULE_DONE || !timing.delay_ms) return result;
+    result = publish_delay(&s->publisher, plan->message.publish.content.exchange, d->kind == STOMP_TO_TOPIC,
+                           timing.delay_ms, plan, refusal);
     if (result != RULE_DONE) publish_plan_close(plan);
     return result;
 }
@@ -48,7 +58,7 @@ static bool admit_to_commit(struct transaction *t, struct outgoing *message)
 }
 
 static enum stomp_progress publish(struct stomp_session *s, const struct stomp_destination *d,
-                                   const struct amqp_properties *p, struct slice body, uint64_t delay_ms)
+                                   const struct amqp_properties *p, struct slice body, struct timing timing)
 {
     struct amqp_properties_brief brief = {.flags = p->flags,
                                           .delivery_mode = p->delivery_mode,
@@ -62,7 +72,7 @@ static enum stomp_progress publish(struct stomp_session *s, const struct stomp_d
     struct publish_request request = {d->exchange, d->key, buf_slice(&s->properties), body, &brief};
     struct publish_plan plan;
     struct refusal refusal;
-    enum rule_result result = prepare(s, d, &request, delay_ms, &plan, &refusal);
+    enum rule_result result = prepare(s, d, &request, timing, &plan, &refusal);
     if (result != RULE_DONE) return stomp_follow(s, result, &refusal);
     if (plan.message.publish.marks) deliveries_flush(&s->deliveries); /* An earlier ACK may have freed the deduplication key. */
     if (s->publisher.holds) stomp_transaction_defer_receipt(s);
@@ -75,7 +85,7 @@ static enum stomp_progress publish(struct stomp_session *s, const struct stomp_d
 
 /* Publishes a request whose reply-to names a temporary queue, which is created and subscribed to on its first use. */
 static enum stomp_progress publish_request(struct stomp_session *s, const struct stomp_destination *d,
-                                           struct amqp_properties *p, struct slice body, uint64_t delay_ms)
+                                           struct amqp_properties *p, struct slice body, struct timing timing)
 {
     struct stomp_consumer consumer = {.kind = STOMP_TO_TEMP_QUEUE, .ack_mode = STOMP_ACK_AUTO};
     if (!stomp_make_tag(s, p->reply_to, (struct slice){0}, &consumer.tag)) return STOMP_DONE;
@@ -83,21 +93,25 @@ static enum stomp_progress publish_request(struct stomp_session *s, const struct
     if (!replies)
         return s->request.step == DECLARE_TEMP_QUEUE ? stomp_declare_temp_queue(s) : stomp_attach(s, &consumer);
     p->reply_to = buf_slice(&replies->queue_name);
-    return publish(s, d, p, body, delay_ms);
+    return publish(s, d, p, body, timing);
 }
 
 /* Takes the delay out of the headers, as ActiveMQ does, so that a consumer which passes the message on does not delay it
- * again. Returns the delay, or 0. */
-static uint64_t take_delay(struct stomp_session *s, struct amqp_properties *p)
+ * again. Sends ERROR and returns false if it is invalid. */
+static bool take_delay(struct stomp_session *s, struct amqp_properties *p, uint64_t *delay_ms)
 {
     struct buf headers = {0};
-    uint64_t delay_ms = activemq_read_delay(&s->principal, p->headers);
-    if (!delay_ms) return 0;
+    struct refusal refusal;
+    if (activemq_read_delay(&s->principal, p->headers, delay_ms, &refusal) != RULE_DONE) {
+        stomp_reject(s, "Invalid header", NULL, "%s.\n", refusal_reason(&refusal));
+        return false;
+    }
+    if (!*delay_ms) return true;
     amqp_table_put_without(&headers, p->headers, ACTIVEMQ_DELAY_HEADER);
     buf_set(&s->table, buf_slice(&headers));
     buf_close(&headers);
     p->headers = buf_slice(&s->table);
-    return delay_ms;
+    return true;
 }
 
 static enum stomp_progress declare_part(struct stomp_session *s, const struct stomp_frame *f, struct activemq_name part)
@@ -129,14 +143,19 @@ enum stomp_progress stomp_on_send(struct stomp_session *s, const struct stomp_fr
     struct stomp_destination d;
     struct amqp_properties p;
     struct slice invalid;
+    struct timing timing = {0};
+    char expiration[STOMP_EXPIRATION_SIZE];
     if (waits_for_alarm(s) || confirms_full(&s->publisher.confirms) ||
         fifo_rest(&s->receipts.ids).size >= STOMP_RECEIPT_BYTES_MAX)
         return STOMP_BLOCKED;
     const char *reason = stomp_headers_read(f, &p, &s->table, &invalid);
     if (reason) return stomp_reject(s, "Invalid header", NULL, "'%.*s' %s.\n", SLICE_ARG(invalid), reason);
     if (!stomp_read_destination(s, f, &d)) return STOMP_DONE;
-    uint64_t delay_ms = s->settings->activemq_conventions ? take_delay(s, &p) : 0;
-    if (s->settings->activemq_conventions && s->request.has_created) return bind_created_queue(s);
+    if (s->settings->activemq_conventions) {
+        if (!take_delay(s, &p, &timing.delay_ms)) return STOMP_DONE;
+        if (s->request.has_created) return bind_created_queue(s);
+        timing.has_expired = stomp_activemq_apply_expires(s, f, &p, expiration);
+    }
     if (s->request.step == DECLARE_QUEUE) {
         struct activemq_name part = {.text = d.key};
         bool is_list = d.syntax == ACTIVEMQ_LIST;
@@ -145,8 +164,8 @@ enum stomp_progress stomp_on_send(struct stomp_session *s, const struct stomp_fr
             return stomp_declare(s, f, d.kind, d.key);
         s->request.step++;
     }
-    if (split_begins(p.reply_to, STOMP_TEMP_QUEUE_PREFIX)) return publish_request(s, &d, &p, f->body, delay_ms);
-    return publish(s, &d, &p, f->body, delay_ms);
+    if (split_begins(p.reply_to, STOMP_TEMP_QUEUE_PREFIX)) return publish_request(s, &d, &p, f->body, timing);
+    return publish(s, &d, &p, f->body, timing);
 }
 
 /* --- Receipts --- */

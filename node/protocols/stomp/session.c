@@ -80,6 +80,7 @@ static void destroy(struct conn *conn)
     map_u64_close(&s->receipts.refused);
     free_buffers(s, true);
     buf_close(&s->id);
+    buf_close(&s->client_id);
     buf_close(&s->request.receipt);
     buf_close(&s->request.queue_name);
 }

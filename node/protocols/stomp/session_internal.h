@@ -14,6 +14,7 @@
 #include "node/protocols/common/deliveries.h"
 #include "node/protocols/common/stream_reader.h"
 #include "node/protocols/common/transaction.h"
+#include "node/protocols/rules/activemq_options.h"
 #include "node/protocols/rules/declare.h"
 #include "node/protocols/rules/publish.h"
 #include "node/protocols/stomp/destination.h"
@@ -63,6 +64,7 @@ struct stomp_subscription {
     uint8_t state;                    /* enum stomp_subscription_state */
     uint8_t ack_mode;                 /* enum stomp_ack_mode */
     uint8_t kind;                     /* enum stomp_destination_kind */
+    bool is_named;                    /* It is one of ActiveMQ's durable subscriptions. */
     uint16_t prefetch, counts;
     uint64_t settled_up_to; /* It has no unacknowledged delivery up to this number. */
     size_t unacked_count;
@@ -76,6 +78,7 @@ struct stomp_request {
     bool begun;
     bool owes_receipt; /* `receipt` has been neither sent, nor answered with ERROR, nor left to a confirm. */
     bool has_created;  /* It has created the queue `queue_name`, and a SEND has not dealt with its binding yet. */
+    bool is_named;     /* It is an UNSUBSCRIBE that deletes one of ActiveMQ's durable subscriptions. */
     uint8_t step;      /* The handler's own; begins at 0. */
     uint8_t part;      /* How many parts of a composite destination it has dealt with. */
     uint8_t awaited;   /* enum stomp_awaited */
@@ -113,7 +116,7 @@ struct stomp_session {
     struct backend_channel *channel; /* NULL unless the phase is CONN_RUNNING. */
     uint8_t version;                 /* enum stomp_version */
     bool by_certificate;
-    struct buf id;
+    struct buf id, client_id;
 
     struct stomp_decoder decoder;
     struct stomp_request request;
@@ -205,6 +208,8 @@ stomp_handler stomp_connect_implicitly;
 
 /* --- declare.c: steps that declare a queue and leave its name in `request.queue_name` --- */
 
+/* Replaces `table` with the arguments that the headers give to the queue of such a destination. This is no step. */
+void stomp_put_queue_arguments(struct buf *table, const struct stomp_frame *f, uint8_t kind);
 /* Declares the queue `name` for a destination of this kind, as the frame's headers describe it. */
 enum stomp_progress stomp_declare(struct stomp_session *s, const struct stomp_frame *f, uint8_t kind,
                                   struct slice name);
@@ -217,6 +222,29 @@ void stomp_declared(struct stomp_session *s, bool created);
 bool stomp_has_declared(const struct stomp_session *s, struct slice name);
 /* Returns true if a SUBSCRIBE or UNSUBSCRIBE asks for a durable subscription. */
 bool stomp_is_durable(const struct stomp_frame *f);
+
+/* --- activemq.c: the functions that read something send ERROR and return false if it is invalid --- */
+
+enum { STOMP_EXPIRATION_SIZE = sizeof "9223372036854775807" };
+
+/* Moves the options from the key of a valid destination to `d->options`, and refuses ActiveMQ's own destinations. */
+bool stomp_activemq_resolve(struct stomp_session *s, const struct stomp_frame *f, struct stomp_destination *d);
+/* Reads the options of a SUBSCRIBE from its destination and its headers. */
+bool stomp_activemq_read_options(struct stomp_session *s, const struct stomp_frame *f,
+                                 const struct stomp_destination *d, struct activemq_options *options);
+/* Returns the name of the durable subscription that a SUBSCRIBE or UNSUBSCRIBE refers to. It is empty if there is none. */
+struct slice stomp_activemq_subscription_name(const struct stomp_session *s, const struct stomp_frame *f);
+/* A step that leaves the queue of that subscription in `request.queue_name`. */
+enum stomp_progress stomp_activemq_name_queue(struct stomp_session *s, struct slice name);
+/* A step that makes the next change of topic_subscription_plan() to that queue. */
+enum stomp_progress stomp_activemq_declare(struct stomp_session *s, const struct stomp_frame *f,
+                                           const struct stomp_destination *d);
+/* All steps of an UNSUBSCRIBE that deletes a durable subscription. */
+enum stomp_progress stomp_activemq_unsubscribe(struct stomp_session *s, struct slice name);
+/* Turns the time in the header `expires` into the expiration of `p`, which then borrows from `space`. Returns true if
+ * that time has passed. */
+bool stomp_activemq_apply_expires(const struct stomp_session *s, const struct stomp_frame *f, struct amqp_properties *p,
+                                  char space[STOMP_EXPIRATION_SIZE]);
 
 /* --- send.c --- */
 
@@ -238,6 +266,8 @@ struct stomp_tag {
 struct stomp_consumer {
     struct slice selector;
     bool browses;
+    bool is_named; /* It is one of ActiveMQ's durable subscriptions, which have one consumer at a time. */
+    struct activemq_options options;
     struct stomp_tag tag;
     struct slice arguments;
     struct slice exchange, binding_key; /* Empty unless the destination is a topic or an exchange. */

@@ -3,7 +3,6 @@
 #include "base/utf8.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/rules/activemq.h"
-#include "node/protocols/rules/ignored.h"
 #include "node/protocols/stomp/session_internal.h"
 
 /* --- Headers. These functions send ERROR and return false if one is invalid. --- */
@@ -79,15 +78,6 @@ static void put_stream_arguments(struct buf *table, const struct stomp_frame *f)
     amqp_table_put_bool(table, "x-stream-match-unfiltered", stomp_header_bool(f, "x-stream-match-unfiltered", false));
 }
 
-/* Without RabbitMQ's headers, the subscription ends with the connection, and the client is not told. */
-static void report_subscription_name(struct stomp_session *s, const struct stomp_frame *f, uint8_t kind)
-{
-    const char *name = "activemq.subscriptionName";
-    if (s->settings->activemq_conventions && kind == STOMP_TO_TOPIC && !stomp_is_durable(f) && stomp_header(f, name).size)
-        ignored_report(&s->principal, IGNORED_SUBSCRIPTION_NAME, slice_str(name),
-                       "the subscription ends with the connection; add durable:true and auto-delete:false");
-}
-
 /* Returns true for the destinations whose subscriptions have a queue of their own. */
 static bool is_bound(uint8_t kind)
 {
@@ -115,6 +105,8 @@ static bool read_consumer(struct stomp_session *s, const struct stomp_frame *f, 
         !read_ack_mode(s, f, &consumer->ack_mode) || !read_number(s, f, "prefetch-count", 0, UINT16_MAX, &prefetch) ||
         !read_number(s, f, "x-priority", INT32_MIN, INT32_MAX, &priority))
         return false;
+    if (!priority) priority = (int64_t)consumer->options.priority;
+    if (!prefetch) prefetch = consumer->options.prefetch;
     buf_clear(&s->table);
     if (priority) amqp_table_put_integer(&s->table, "x-priority", priority);
     put_stream_arguments(&s->table, f);
@@ -211,8 +203,9 @@ enum stomp_progress stomp_on_subscribe(struct stomp_session *s, const struct sto
                             "A subscription can have several topics, but only one queue.\n");
     if (d.syntax == ACTIVEMQ_WILDCARD && !activemq_ends_in_wildcard(d.key)) d.syntax = ACTIVEMQ_LITERAL;
     struct stomp_consumer consumer = {.kind = d.kind, .key_syntax = d.syntax};
-    report_subscription_name(s, f, d.kind);
-    if (!read_consumer(s, f, &consumer)) return STOMP_DONE;
+    struct slice name = stomp_activemq_subscription_name(s, f);
+    consumer.is_named = name.size && is_bound(d.kind);
+    if (!stomp_activemq_read_options(s, f, &d, &consumer.options) || !read_consumer(s, f, &consumer)) return STOMP_DONE;
     if (stomp_subscription_find(s, &consumer.tag))
         return stomp_fail(s, "Duplicated subscription identifier",
                           "A subscription identified by '%.*s' already exists.", (int)consumer.tag.size,
@@ -225,13 +218,15 @@ enum stomp_progress stomp_on_subscribe(struct stomp_session *s, const struct sto
     }
     switch (s->request.step) {
     case NAME_QUEUE:
-        return name_queue(s, f, &d);
+        return consumer.is_named ? stomp_activemq_name_queue(s, name) : name_queue(s, f, &d);
     case CHECK_BINDING:
         if (may_be_virtual) return check_virtual(s, d.key);
         return is_bound(d.kind) ? check_binding(s, &d) : stomp_next_step(s);
     case REPLACE_QUEUE:
+        if (consumer.is_named) return stomp_activemq_declare(s, f, &d);
         return is_bound(d.kind) ? replace_queue(s, f, consumer.selector) : stomp_next_step(s);
     case DECLARE_QUEUE:
+        if (consumer.is_named) return stomp_activemq_declare(s, f, &d);
         return is_bound(d.kind) || d.kind == STOMP_TO_QUEUE ? stomp_declare(s, f, d.kind, queue) : stomp_next_step(s);
     case BIND_QUEUE:
         if (may_be_virtual) return stomp_bind_virtual(s, d.key);
@@ -250,6 +245,8 @@ static enum stomp_progress detach(struct stomp_session *s, const struct stomp_fr
     struct stomp_tag tag;
     if (!read_tag(s, f, &tag)) return STOMP_DONE;
     struct stomp_subscription *sub = stomp_subscription_find(s, &tag);
+    s->request.is_named = stomp_activemq_subscription_name(s, f).size && (!sub || sub->is_named);
+    if (s->request.is_named) return STOMP_AGAIN;
     if (!sub) {
         const char *header = stomp_header(f, "id").data ? "id" : "destination";
         struct slice value = stomp_header(f, header);
@@ -291,6 +288,7 @@ static enum stomp_progress delete_queue(struct stomp_session *s)
 
 enum stomp_progress stomp_on_unsubscribe(struct stomp_session *s, const struct stomp_frame *f)
 {
+    if (s->request.is_named) return stomp_activemq_unsubscribe(s, stomp_activemq_subscription_name(s, f));
     switch (s->request.step) {
     case DETACH:
         return detach(s, f);

@@ -1,5 +1,6 @@
 /* The lifecycle of a subscription, which is a consumer of one queue. */
 #include "base/utf8.h"
+#include "node/protocols/rules/activemq.h"
 #include "node/protocols/rules/arguments.h"
 #include "node/protocols/rules/object_budget.h"
 #include "node/protocols/stomp/session_internal.h"
@@ -42,6 +43,7 @@ static struct stomp_subscription *create(struct stomp_session *s, const struct s
                                        .queue = queue->id,
                                        .ack_mode = consumer->ack_mode,
                                        .kind = consumer->kind,
+                                       .is_named = consumer->is_named,
                                        .key_syntax = consumer->key_syntax,
                                        .prefetch = consumer->ack_mode == STOMP_ACK_AUTO ? 0 : consumer->prefetch,
                                        .counts = counts_number(&s->counts, queue->id)};
@@ -66,7 +68,9 @@ static enum rule_result attach_queue(struct stomp_session *s, const struct stomp
     const struct stomp_subscription *sub = create(s, consumer, queue);
     struct command_attach command = {.queue = sub->queue,
                                      .consumer = sub->id,
-                                     .flags = sub->ack_mode == STOMP_ACK_AUTO ? ATTACH_NO_ACK : 0,
+                                     .flags = (sub->ack_mode == STOMP_ACK_AUTO ? ATTACH_NO_ACK : 0) |
+                                              (sub->is_named ? ATTACH_EXCLUSIVE : 0) |
+                                              (consumer->options.is_exclusive ? ATTACH_SINGLE_ACTIVE : 0),
                                      .prefetch = sub->prefetch,
                                      .tag = buf_slice(&sub->tag)};
     deliveries_attach(&s->deliveries, sub->group, command, &arguments);
@@ -102,6 +106,7 @@ enum stomp_progress stomp_attach(struct stomp_session *s, const struct stomp_con
     }
     enum rule_result result =
         declare_find_queue(&s->principal, buf_slice(&s->request.queue_name), QUEUE_USE_CONSUME, &queue, &refusal);
+    if (result == RULE_DONE) result = activemq_check_exclusive(&s->principal, queue, &consumer->options, &refusal);
     if (result == RULE_DONE) result = object_admit(&s->principal, OBJECT_CONSUMER, &refusal);
     if (result == RULE_DONE && consumer->browses) result = attach_browser(s, consumer, queue, &refusal);
     else if (result == RULE_DONE) result = (queue->is_log ? attach_stream : attach_queue)(s, consumer, queue, &refusal);
@@ -121,7 +126,7 @@ void stomp_list_consumers(void *session, struct access_recheck *recheck)
     const struct stomp_session *s = session;
     const struct stomp_subscription *sub;
     uint64_t id;
-    if (s->request.step) access_recheck_repeat(recheck);
+    if (s->request.begun) access_recheck_repeat(recheck);
     for (size_t at = 0; (sub = map_u64_next(&s->subscriptions, &at, &id));) {
         access_recheck_read(recheck, RESOURCE_QUEUE, buf_slice(&sub->queue_name));
         uint8_t space[TOPOLOGY_NAME_MAX];

@@ -79,6 +79,7 @@ static void dial(struct connection *c)
     snprintf(name, sizeof name, "%u", c->number);
     const struct backend *backend = broker_connection_backend(c->broker);
     c->speaks_amqp10 = c->may_speak_amqp10;
+    c->gateway.is_exclusive = c->number % 3 == 0;
     if (c->speaks_amqp10)
         c->session =
             amqp10_gateway_open(&c->amqp10, &w->session, backend, c->number, plan_vhost_name(c->vhost), w->now_ms);

@@ -62,6 +62,7 @@ static void translate_method(struct stomp_gateway *g, const struct amqp_method *
         buf_printf(out, "SUBSCRIBE\nid:s\nreceipt:subscribed\ndestination:/amq/queue/%.*s\nack:%s\nprefetch-count:%u\n",
                    SLICE_ARG(m->basic_consume.queue), m->basic_consume.no_ack ? "auto" : "client-individual",
                    g->prefetch);
+        if (g->is_exclusive) stomp_put(out, "activemq.exclusive:true\n");
         break;
     case AMQP_BASIC_ACK:
         buf_printf(out, "ACK\nid:T_s@@%.*s@@%" PRIu64 "\n", SLICE_ARG(g->session_id), m->basic_ack.delivery_tag);

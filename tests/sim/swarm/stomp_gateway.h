@@ -13,6 +13,7 @@ struct stomp_gateway {
     uint64_t publishes, deliveries, body_left;
     uint16_t prefetch;
     bool is_transactional;
+    bool is_exclusive; /* It subscribes as one of ActiveMQ's exclusive consumers. */
 };
 
 /* Creates the session, which the caller destroys, and begins the login. confirm.select-ok reports its success. */

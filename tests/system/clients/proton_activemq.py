@@ -214,7 +214,8 @@ def case_literal_topics(c: Any) -> None:
         client.close()
         return received
 
-    topics = {"topic://sport": "topic://sport", "London,UK": "London,UK", "topic://rates.#": "topic://rates.eu"}
+    topics = {"topic://sport": "topic://sport", "London,UK": "London,UK", "topic://rates.#": "topic://rates.eu",
+              **{name: name for name in ("sport?consumer.prefetchSize=1", "old.>.news")}}
     for pattern, topic in topics.items():
         read(pattern, "/topic/" + pattern.replace("/", "%2F"))
         send(c, topic, TOPIC, "link", kept=True)
@@ -257,13 +258,15 @@ def case_scheduler(c: Any) -> None:
             equal((message.body, message.properties), ("soon", {"AMQ_SCHEDULED_REPEAT": 0, "colour": "red"}))
         assert time.time() - start >= 0.28, "the message is early"
     sender = producer(c, "later", QUEUE)
-    for name, value in ("CRON", "0 * * * *"), ("PERIOD", 1000), ("REPEAT", 3), ("DELAY", "soon"), ("DELAY", 2 ** 60):
+    for name, value in ("CRON", "0 * * * *"), ("PERIOD", 1000), ("REPEAT", 3):
         sender.send(Message(body="ignored", properties={f"AMQ_SCHEDULED_{name}": value}))
     for name, value in ("cron", "0 * * * *"), ("period", 1000), ("repeat", 3):
         sender.send(Message(body="ignored", annotations={symbol(f"x-opt-delivery-{name}"): value}))
     equal(send_anonymously(c, "later,topic://news", QUEUE, "refused", AMQ_SCHEDULED_DELAY=3600000), UNSUPPORTED)
+    for invalid in "soon", 2 ** 60:
+        equal(send_anonymously(c, "later", QUEUE, "refused", AMQ_SCHEDULED_DELAY=invalid), UNSUPPORTED)
     sender.send(Message(body="now", properties={"AMQ_SCHEDULED_DELAY": 0}))
-    equal(bodies(drain(c, receivers[0])), ["ignored"] * 8 + ["now"])
+    equal(bodies(drain(c, receivers[0])), ["ignored"] * 6 + ["now"])
 
 
 def case_scheduled_expiry(c: Any) -> None:
@@ -298,18 +301,42 @@ def case_old_queue(c: Any) -> None:
 
 
 def case_unsupported(c: Any) -> None:
-    """These names are literal."""
-    for name in "orders.>", "orders.*", "a,b", "a,topic://b", "a?consumer.exclusive=true", "ActiveMQ.DLQ", "Consumer.*.VirtualTopic.a", ",":
-        receiver = receiver_of(c, name, QUEUE)
+    """These names are refused, unless a queue has them."""
+    for name in "x?consumer.noLocal=true", "x?consumer.selector=a", "x?consumer.exclusiv=true", "x?consumer.priority=128":
+        refused(UNSUPPORTED, lambda name=name: receiver_of(c, name, QUEUE))
+    for name in "orders.>", "orders.*", "a,b", "a,topic://b", "a?consumer.browser=true", "ActiveMQ.DLQ", "Consumer.*.VirtualTopic.a", ",":
+        refused(UNSUPPORTED, lambda name=name: receiver_of(c, name, QUEUE))
+        producer(c, "/queue/" + name.replace("/", "%2F"))
         send(c, name, QUEUE, name)
-        equal(bodies(drain(c, receiver)), [name])
-        settle(receiver, Delivery.ACCEPTED)
+        equal(take(c, name), [name])
     for name in "ActiveMQ.Advisory.Connection", "ActiveMQ.Scheduler.Management", "a.>.b", "a?consumer.retroactive=true":
-        receiver = receiver_of(c, name, TOPIC)
-        send(c, name, TOPIC, name)
-        equal(bodies(drain(c, receiver)), [name])
-    equal(send_anonymously(c, "a,temp-queue://b", QUEUE, "literal"), None)
-    equal(take(c, "a,temp-queue://b"), ["literal"])
+        refused(UNSUPPORTED, lambda name=name: receiver_of(c, name, TOPIC))
+    refused(UNSUPPORTED, lambda: producer(c, "invoices.*", QUEUE))
+    equal(send_anonymously(c, "a,temp-queue://b", QUEUE, "refused"), UNSUPPORTED)
+
+
+def case_exclusive_consumers(c: Any) -> None:
+    name = "sole?consumer.exclusive=true&consumer.prefetchSize=10"
+    ordinary, first, second = (receiver_of(connect(), address, QUEUE) for address in ("sole", name, name))
+    receivers = [ordinary, second, first]
+    while receivers:
+        send(c, name, QUEUE, 1)
+        equal(send_anonymously(c, name, QUEUE, "2"), None)
+        equal([bodies(drain(one.connection, one)) for one in receivers], [[]] * (len(receivers) - 1) + [[1, "2"]])
+        for _ in range(2):
+            settle(receivers[-1], Delivery.ACCEPTED)
+        receivers.pop().connection.close()
+    low, high = (receiver_of(connect(), f"{name}&consumer.priority={priority}", QUEUE) for priority in (-1, 5))
+    send(c, "sole", QUEUE, 3)
+    equal([bodies(drain(one.connection, one)) for one in (low, high)], [[], [3]])
+    subscriber = receiver_of(c, "sole.>?consumer.dispatchAsync=false", TOPIC)
+    send(c, "sole.eu?producer.windowSize=1", TOPIC, 4)
+    equal(bodies(drain(c, subscriber)), [4])
+
+
+def case_subscription_of_stomp(c: Any) -> None:
+    client = jms_client("app")
+    equal(bodies(drain(client, client.create_receiver("sport", name="all/mine", credit=0, options=[TOPIC, DurableSubscription()]))), [b"for JMS"])
 
 
 def case_permissions(c: Any) -> None:

@@ -5,14 +5,16 @@
 
 #define DELIVERY_TIME "x-opt-delivery-time"
 
-enum rule_result amqp10_activemq_resolve(struct amqp10_connection *c, struct amqp10_address *address, bool receives)
+enum rule_result amqp10_activemq_resolve(struct amqp10_connection *c, struct amqp10_address *address, bool receives,
+                                         struct refusal *refusal)
 {
     struct activemq_name name = amqp10_address_name(address);
     enum activemq_syntax syntax = ACTIVEMQ_LITERAL;
     if (!c->settings->activemq_conventions) return RULE_DONE;
     enum rule_result result = RULE_DONE;
     if (address->is_bare)
-        result = activemq_resolve(&c->principal, slice_str(AMQP10_TOPIC_EXCHANGE), &name, receives, &syntax);
+        result = activemq_resolve(&c->principal, slice_str(AMQP10_TOPIC_EXCHANGE), &name, &syntax,
+                                  receives ? &address->options : NULL, refusal);
     address->has_conventions = result == RULE_DONE;
     if (result != RULE_DONE || !address->is_bare) return result;
     memmove(address->key.bytes, name.text.data, name.text.size);
@@ -89,11 +91,14 @@ static void report_annotations(struct principal *p, struct slice items)
     }
 }
 
-void amqp10_activemq_schedule(struct amqp10_connection *c, struct slice payload, struct buf *out)
+enum rule_result amqp10_activemq_schedule(struct amqp10_connection *c, struct slice payload, struct buf *out,
+                                          struct refusal *refusal)
 {
     const struct amqp10_message *m = &c->received.message;
+    uint64_t delay_ms;
     report_annotations(&c->principal, m->message_annotations);
-    if (!m->application_properties.size) return;
-    uint64_t delay_ms = activemq_read_delay(&c->principal, c->received.brief.headers);
+    if (!m->application_properties.size) return RULE_DONE;
+    if (activemq_read_delay(&c->principal, c->received.brief.headers, &delay_ms, refusal) != RULE_DONE) return RULE_REFUSED;
     if (delay_ms) put_scheduled(out, payload, m, c->settings->wall_clock_ms ? c->settings->wall_clock_ms() : 0, delay_ms);
+    return RULE_DONE;
 }

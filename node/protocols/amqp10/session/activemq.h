@@ -6,12 +6,14 @@
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/rules/activemq.h"
 
-/* Changes a freshly parsed address of a JMS client to what it stands for. It stays unchanged if the result is
- * RULE_WAIT. Never refuses. */
-enum rule_result amqp10_activemq_resolve(struct amqp10_connection *c, struct amqp10_address *address, bool receives);
+/* Changes a freshly parsed address of a JMS client to what it stands for. It may wait, and can then be called
+ * again. Refuses what Warren does not support. */
+enum rule_result amqp10_activemq_resolve(struct amqp10_connection *c, struct amqp10_address *address, bool receives,
+                                         struct refusal *refusal);
 
 /* Reads the scheduler's properties of `payload`, which is the message in the connection's `received`. If it has a delay,
- * appends a copy of it to `out` that has a delivery time instead. */
-void amqp10_activemq_schedule(struct amqp10_connection *c, struct slice payload, struct buf *out);
+ * appends a copy of it to `out` that has a delivery time instead. Refuses an invalid delay. Never waits. */
+enum rule_result amqp10_activemq_schedule(struct amqp10_connection *c, struct slice payload, struct buf *out,
+                                          struct refusal *refusal);
 
 #endif

@@ -98,6 +98,7 @@ const char *amqp10_address_parse(struct slice text, bool is_topic, struct amqp10
     address->is_version_1 = address->declares = address->key_is_subject = false;
     address->is_bare = address->has_conventions = false;
     address->syntax = ACTIVEMQ_LITERAL;
+    address->options = (struct activemq_options){0};
     address->exchange.size = address->key.size = 0;
     const char *error = text.size ? parse(text, is_topic, address) : NULL;
     address->is_jms_topic = is_topic && address->kind == AMQP10_ADDRESS_EXCHANGE;

@@ -3,6 +3,7 @@
 #define WARREN_NODE_AMQP10_SESSION_ADDRESS_H
 
 #include "node/protocols/rules/activemq_name.h"
+#include "node/protocols/rules/activemq_options.h"
 
 #define AMQP10_TOPIC_EXCHANGE "amq.topic"
 
@@ -38,6 +39,7 @@ struct amqp10_address {
     bool is_bare;        /* It is only a name, without a leading slash. */
     bool has_conventions; /* ActiveMQ's conventions apply. */
     uint8_t syntax;       /* enum activemq_syntax, of `key` */
+    struct activemq_options options;
     struct amqp10_name exchange, key;
 };
 

@@ -159,8 +159,9 @@ static enum amqp10_progress choose_node(const struct attaching *a)
 
 static enum amqp10_progress resolve(const struct attaching *a)
 {
-    enum rule_result result = amqp10_activemq_resolve(a->c, &a->link->node, a->frame->is_receiver);
-    return result == RULE_DONE ? choose_node(a) : amqp10_wait(a->c);
+    struct refusal refusal;
+    enum rule_result result = amqp10_activemq_resolve(a->c, &a->link->node, a->frame->is_receiver, &refusal);
+    return result == RULE_DONE ? choose_node(a) : amqp10_attach_hold_up(a, result, &refusal);
 }
 
 static enum amqp10_progress read_address(const struct attaching *a)

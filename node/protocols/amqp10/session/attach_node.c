@@ -5,6 +5,7 @@
 #include "node/protocols/amqp10/session/attach.h"
 #include "node/protocols/amqp10/session/subscription.h"
 #include "node/protocols/common/client_selector.h"
+#include "node/protocols/common/topic_subscription.h"
 
 enum {
     SUBSCRIBE_ATTEMPTS_MAX = 100,
@@ -151,7 +152,7 @@ static bool has_same_filters(const struct attaching *a, const struct queue_recor
 {
     struct buf arguments = {0};
     amqp10_attach_put_arguments(a, &arguments);
-    bool is_same = amqp10_subscription_has_filters(queue, buf_slice(&arguments));
+    bool is_same = topic_subscription_has_filters(queue, buf_slice(&arguments));
     buf_close(&arguments);
     return is_same;
 }
@@ -250,7 +251,7 @@ static enum amqp10_progress find_source(const struct attaching *a)
         declare_find_queue(p, name, is_own_reply_queue ? QUEUE_USE_INSPECT : QUEUE_USE_CONSUME, &queue, &refusal);
     if (result != RULE_DONE) return hold_up_for_queue(a, result, &refusal);
     if (link->subscription.is_lookup) {
-        buf_set(&link->address, amqp10_subscription_topic(queue));
+        buf_set(&link->address, topic_subscription_address(queue));
         if (!link->address.size)
             return amqp10_attach_refuse(
                 a, FAULT(CONDITION_NOT_FOUND, "queue '%.*s' is not a subscription", SLICE_ARG(name)));
@@ -258,6 +259,8 @@ static enum amqp10_progress find_source(const struct attaching *a)
         return subscribe_again(a); /* This is not the queue that was bound. */
     }
     if (refuses_filters(a, queue->is_log)) return AMQP10_DONE;
+    if (activemq_check_exclusive(p, queue, &link->node.options, &refusal) != RULE_DONE)
+        return amqp10_attach_hold_up(a, RULE_REFUSED, &refusal);
     link->queue = queue->id;
     link->group = queue->group;
     if (!queue->is_log) result = open_queue(a, queue, &refusal);

@@ -5,6 +5,7 @@
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/rules/arguments.h"
 #include "node/queue/machine/credit.h"
+#include "node/queue/machine/effect.h"
 #include "node/queue/machine/fork_point.h"
 
 struct slice amqp10_consumer_tag(const struct amqp10_link *link)
@@ -35,7 +36,9 @@ enum rule_result amqp10_consumer_open(struct amqp10_link *link, const struct que
 {
     struct amqp10_connection *c = link->session->connection;
     struct consumer_arguments arguments;
-    copy_property(&link->arguments, "x-priority", properties, "rabbitmq:priority");
+    const struct activemq_options *options = &link->node.options;
+    if (options->priority) amqp_table_put_integer(&link->arguments, "x-priority", options->priority);
+    else copy_property(&link->arguments, "x-priority", properties, "rabbitmq:priority");
     copy_property(&link->arguments, "x-consumer-timeout", properties, "rabbitmq:consumer-timeout");
     if (arguments_read_consumer(&c->principal, queue->name, buf_slice(&link->arguments), &arguments, refusal) !=
         RULE_DONE)
@@ -46,7 +49,8 @@ enum rule_result amqp10_consumer_open(struct amqp10_link *link, const struct que
                                      .consumer = link->consumer,
                                      .flags = ATTACH_CREDIT |
                                               (link->settle_mode == AMQP10_SEND_SETTLED ? ATTACH_NO_ACK : 0) |
-                                              (is_exclusive ? ATTACH_EXCLUSIVE : 0),
+                                              (is_exclusive ? ATTACH_EXCLUSIVE : 0) |
+                                              (options->is_exclusive ? ATTACH_SINGLE_ACTIVE : 0),
                                      .tag = amqp10_consumer_tag(link)};
     amqp10_expect_reply(link->session, queue->name);
     deliveries_attach(&link->session->deliveries, link->group, command, &arguments);
@@ -177,9 +181,16 @@ void amqp10_consumer_cancelled(struct session *session, uint16_t channel, uint32
         amqp10_link_lose_queue(link);
         return;
     }
-    amqp10_link_detach(link, FAULT(CONDITION_LIMIT_EXCEEDED,
-                                   "a message from queue '%.*s' was not settled within the consumer timeout of %llu ms",
-                                   SLICE_ARG(amqp10_name_slice(&link->queue_name)), (unsigned long long)timeout_ms));
+    struct slice queue = amqp10_name_slice(&link->queue_name);
+    if (timeout_ms == CANCELLED_FOR_ANNOTATIONS)
+        amqp10_link_detach(link, FAULT(CONDITION_LIMIT_EXCEEDED,
+                                       "queue '%.*s' has no memory for more annotations, so it has refused an outcome "
+                                       "and released the link's deliveries; attach again",
+                                       SLICE_ARG(queue)));
+    else
+        amqp10_link_detach(link, FAULT(CONDITION_LIMIT_EXCEEDED,
+                                       "a message from queue '%.*s' was not settled within the consumer timeout of %llu ms",
+                                       SLICE_ARG(queue), (unsigned long long)timeout_ms));
     link->timed_out = true;
 }
 

@@ -101,7 +101,9 @@ static const char *parse_to(struct amqp10_connection *c, struct amqp10_address *
 static bool has_ambiguous_topic(const struct amqp10_link *link)
 {
     const struct amqp10_address *node = &link->node;
-    return node->has_conventions && node->is_bare && node->exchange.size && activemq_is_list(buf_slice(&link->address));
+    struct slice name = buf_slice(&link->address);
+    return node->has_conventions && node->is_bare && node->exchange.size &&
+           (activemq_is_list(name) || activemq_has_options(name));
 }
 
 static bool resolves_each_message(const struct amqp10_link *link)
@@ -261,7 +263,8 @@ static enum amqp10_progress publish_with_conventions(struct amqp10_link *link, c
 {
     struct amqp10_connection *c = link->session->connection;
     struct buf scheduled = {0};
-    amqp10_activemq_schedule(c, payload, &scheduled);
+    struct refusal refusal;
+    if (amqp10_activemq_schedule(c, payload, &scheduled, &refusal) != RULE_DONE) return refuse_by_rule(link, &refusal);
     if (!scheduled.size) return publish(link, to, payload);
     enum amqp10_receive_result received = amqp10_receive(&c->received, buf_slice(&scheduled));
     enum amqp10_progress progress =
@@ -278,7 +281,9 @@ enum amqp10_progress amqp10_on_message(struct amqp10_link *link, struct slice pa
     struct amqp10_address space;
     const struct amqp10_address *to = find_address(link, &space);
     if (!to) return AMQP10_DONE;
-    if (resolves_each_message(link) && amqp10_activemq_resolve(c, &space, false) == RULE_WAIT) return amqp10_wait(c);
+    struct refusal refusal;
+    enum rule_result result = resolves_each_message(link) ? amqp10_activemq_resolve(c, &space, false, &refusal) : RULE_DONE;
+    if (result != RULE_DONE) return result == RULE_WAIT ? amqp10_wait(c) : refuse_by_rule(link, &refusal);
     if (c->request.step == QUEUE_DECLARED) return jms_queue_declared(link, to);
     if (c->request.step == BIND_VIRTUAL) return bind_virtual(link);
     if (c->request.step == QUEUE_READY) return jms_queue_ready(link, to);

@@ -10,16 +10,9 @@
 bool amqp10_subscription_read(struct amqp10_link *link, const struct amqp10_attach *attach,
                               const struct amqp10_terminus *source);
 
-/* Plans the next change towards a queue for the link's topic: nothing, its declaration, or the deletion of a
- * subscription of the same name with another topic or other filters. The caller closes the plan whatever the result.
- * `arguments` comes from amqp10_attach_put_arguments(). It is extended, and the plan borrows it. */
+/* Checks the client's permissions, and calls topic_subscription_plan() for the link's topic. May wait. `arguments` comes
+ * from amqp10_attach_put_arguments(). */
 enum rule_result amqp10_subscription_plan(const struct amqp10_link *link, struct buf *arguments,
                                           struct declare_plan *plan, struct refusal *refusal);
-
-/* Returns true if the subscription with this queue has the same selector and no-local as the queue `arguments`. */
-bool amqp10_subscription_has_filters(const struct queue_record *queue, struct slice arguments);
-
-/* Returns the address that the subscription with this queue was created for. Its data is NULL for any other queue. */
-struct slice amqp10_subscription_topic(const struct queue_record *queue);
 
 #endif
