@@ -207,9 +207,26 @@ def test_commit_while_memory_stays_short():
         assert {count_ready(node, queue) for queue in queues} == {len(bodies)}
 
 
-@pytest.mark.parametrize("counts", [pytest.param([500] * 3, id="waiting"), pytest.param([5300], id="parts", marks=pytest.mark.long)])
+def test_commit_beyond_the_bound():
+    """A commit of over a million copies is refused, and neither stores nor acknowledges anything"""
+    queues = [f"copy.{number}" for number in range(200)]
+    with two_groups(1) as (_, node), kit.connected(node) as admin, kit.connected(node) as client:
+        bind_all(admin, queues)
+        kit.publish(admin, "source", [b"input"])
+        delivery = client.call(1, "basic.get", queue="source")
+        client.call(1, "tx.select")
+        client.ack(1, delivery.fields["delivery_tag"])
+        for _ in range((1 << 20) // len(queues) + 1):
+            client.publish(1, "amq.fanout", "", b".")
+        with pytest.raises(amqp.ChannelClosed, match="too many messages"):
+            client.call(1, "tx.commit")
+        kit.wait_for("the input returns", lambda: ready(admin, "source") == 1)
+        assert {ready(admin, queue) for queue in queues} == {0}
+
+
+@pytest.mark.parametrize("counts", [pytest.param([500] * 3, id="waiting"), pytest.param([5300], id="refused", marks=pytest.mark.long)])
 def test_commits_for_many_queues(counts):
-    """Commits for many queues wait for each other, and one with more than a million copies is stored in parts"""
+    """Commits for many queues wait for each other, and one that STOMP finds too large halfway is rolled back"""
     queues = [f"copy.{number}" for number in range(200)]
     with two_groups(1) as (_, node), kit.connected(node) as admin, contextlib.ExitStack() as stack:
         bind_all(admin, queues)
@@ -218,13 +235,14 @@ def test_commits_for_many_queues(counts):
             client.send("BEGIN", {"transaction": "t"})
             for _ in range(count):
                 client.send("SEND", {"destination": "/exchange/amq.fanout", "transaction": "t"}, b".")
+        if len(counts) == 1:
+            clients[0].send("COMMIT", {"transaction": "t"})
+            assert b"No frame of the transaction has taken effect" in clients[0].next().body
+            assert {ready(admin, queue) for queue in queues} == {0}
+            return
         with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
             list(pool.map(lambda client: client.call("COMMIT", {"transaction": "t"}), clients))
         assert {ready(admin, queue) for queue in queues} == {sum(counts)}
-        if len(counts) == 1:
-            kit.wait_for_log(node, "queue commit_split")
-        else:
-            assert "commit_split" not in kit.read_log(node)
 
 
 def test_stomp_commit_of_a_half_message():

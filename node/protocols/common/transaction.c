@@ -107,7 +107,6 @@ struct transaction_message *transaction_next_message(struct transaction *t, stru
 bool transaction_admit_message(struct transaction *t, struct outgoing *message)
 {
     if (t->removes && message->publish.marks) message->publish.flags |= ENQUEUE_WITH_ACKS;
-    t->entries += message->route->count + message->route->store_count;
     return !t->failure;
 }
 
@@ -146,23 +145,14 @@ static enum transaction_step pace(struct transaction *t, uint64_t now_ms)
     return replies ? TRANSACTION_WAIT : TRANSACTION_PUBLISH;
 }
 
-static void begin_next_part(struct transaction *t)
-{
-    t->stored_parts++;
-    t->entries = 0;
-    t->is_submitted = false;
-    t->publisher->holds = true;
-}
-
 /* After the submission, a consumer timeout only explains a refusal: a prepared delivery cannot be taken back. */
 static enum transaction_step commit_atomically(struct transaction *t, uint64_t now_ms)
 {
     const struct confirms *confirms = &t->publisher->confirms;
     if (confirms_outstanding(confirms)) return TRANSACTION_WAIT;
-    if (t->is_submitted && t->message_count && confirms->last_failed < t->first_tag) begin_next_part(t);
     if (!t->is_submitted && !t->failure) {
-        if (t->message_count && t->entries < TRANSACTION_ATOMIC_ENTRIES) return pace(t, now_ms);
-        if (!t->message_count && t->settlement_count && !t->has_settled) {
+        if (t->message_count) return pace(t, now_ms);
+        if (t->settlement_count && !t->has_settled) {
             t->has_settled = true;
             return TRANSACTION_SETTLE;
         }
@@ -170,7 +160,7 @@ static enum transaction_step commit_atomically(struct transaction *t, uint64_t n
         if (confirms_outstanding(confirms)) return TRANSACTION_WAIT;
     }
     settle_quota(t);
-    if (t->is_submitted && !t->message_count && confirms->last_failed < t->first_tag) return TRANSACTION_COMMITTED;
+    if (t->is_submitted && confirms->last_failed < t->first_tag) return TRANSACTION_COMMITTED;
     withdraw(t);
     t->is_refused = !t->failure;
     transaction_fail(t, refused);

@@ -22,7 +22,7 @@ enum transaction_step {
     TRANSACTION_SETTLE,  /* Pass all settlements to the backend, within transaction_hold_settlements(). */
     TRANSACTION_WAIT,    /* Wait for a confirm, and apply the publish timeout meanwhile. */
     TRANSACTION_COMMITTED,
-    TRANSACTION_FAILED, /* See `failure` and `stored_parts`. */
+    TRANSACTION_FAILED, /* Nothing has taken effect. See `failure`. */
 };
 
 struct transaction_message {
@@ -43,7 +43,7 @@ struct transaction {
     uint64_t first_tag;       /* Of its publishes; 0 before the commit. */
     uint64_t routed_bytes, largest_bytes; /* of all its messages and of one, in all their queues (transaction_quota.h) */
     uint64_t quota_bytes;                 /* that its commit has reserved */
-    uint64_t entries, stored_parts;       /* See TRANSACTION_ATOMIC_ENTRIES. The entries are those of the current part. */
+    uint64_t entries;                     /* See TRANSACTION_ATOMIC_ENTRIES. */
     bool is_submitted;                    /* From then on, only the backend decides the outcome. */
     bool removes, has_settled, is_refused;
     bool lacks_memory; /* transaction_reserve() has failed for the sake of the node. */
@@ -76,8 +76,8 @@ void transaction_describe(const struct transaction *t, struct session_channel_in
 enum transaction_step transaction_commit(struct transaction *t, uint64_t now_ms);
 /* Returns the message after `previous`, or the first one if that is NULL. Returns NULL at the end. */
 struct transaction_message *transaction_next_message(struct transaction *t, struct transaction_message *previous);
-/* Lets a message that is about to be published reuse the deduplication key of one that the transaction removes, and
- * counts its queues. Returns false if the commit has failed. The message must not be published then. */
+/* Lets a message that is about to be published reuse the deduplication key of one that the transaction removes.
+ * Returns false if the commit has failed. The message must not be published then. */
 bool transaction_admit_message(struct transaction *t, struct outgoing *message);
 /* Call it with true before settlements are passed to the backend, and with false before anything else happens. */
 void transaction_hold_settlements(const struct transaction *t, struct deliveries *deliveries, bool holds);

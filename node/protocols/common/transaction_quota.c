@@ -1,6 +1,7 @@
 #include "node/protocols/common/transaction_quota.h"
 
 #include "node/protocols/rules/ignored.h"
+#include "node/queue/machine/transaction_command.h"
 #include "node/queue/machine/usage.h"
 #include "router/vhost_quota.h"
 
@@ -13,6 +14,9 @@ void transaction_count_message(struct transaction *t, const struct outgoing *mes
     uint64_t bytes = targets * (content->body.size + content->properties.size + QUEUED_INDEX_BYTES);
     t->routed_bytes += bytes;
     if (bytes > t->largest_bytes) t->largest_bytes = bytes;
+    t->entries += targets;
+    if (t->entries > TRANSACTION_ATOMIC_ENTRIES)
+        transaction_fail(t, "the transaction has too many messages, counted once for each of their queues; commit more often");
 }
 
 /* The largest message is as free as outside a transaction. */

@@ -7,7 +7,7 @@
 
 #include "node/protocols/common/transaction.h"
 
-/* Counts a routed message of the transaction. */
+/* Counts a routed message of the transaction, and fails the transaction beyond TRANSACTION_ATOMIC_ENTRIES. */
 void transaction_count_message(struct transaction *t, const struct outgoing *message);
 /* Logs if the messages that have been counted exceed the whole quota. The commit is still stored. */
 void transaction_report_excess(const struct transaction *t);

@@ -107,8 +107,6 @@ static void send_deferred_receipts(struct stomp_session *s, bool is_committed)
 /* Closing the connection requeues the messages that the client believes it has settled. */
 static enum stomp_progress report_rollback(struct stomp_session *s, const struct transaction *t)
 {
-    if (t->stored_parts)
-        return stomp_fail(s, "Transaction incomplete", "Only the first SEND frames have taken effect: %s\n", t->failure);
     if (t->settlement_count || t->message_count)
         return stomp_fail(s, "Transaction rolled back", "No frame of the transaction has taken effect: %s\n",
                           t->failure);
@@ -150,13 +148,12 @@ enum stomp_progress stomp_on_commit(struct stomp_session *s, const struct stomp_
     if (!named) return STOMP_DONE;
     if (!named->held.first_tag && named->held.message_count && conn_blocks_publish(&s->conn)) return STOMP_BLOCKED;
     struct transaction *t = all->committing = &named->held;
-    uint64_t next_tag = s->publisher.confirms.next, stored_parts = t->stored_parts;
+    uint64_t next_tag = s->publisher.confirms.next;
     buf_close(&all->replay.bytes);
     all->replay.taken = 0;
     deliveries_flush(&s->deliveries);
     if (t->failure && t->message_count && s->publisher.holds) return replay(s, t, TRANSACTION_PUBLISH);
     enum transaction_step step = transaction_commit(t, s->conn.now_ms);
-    if (t->stored_parts > stored_parts) send_deferred_receipts(s, true);
     if (step < TRANSACTION_WAIT) return replay(s, t, step);
     if (s->publisher.confirms.next > next_tag) stomp_await_confirm(s, (struct slice){0});
     return end_atomic_commit(s, named, step);

@@ -5,8 +5,8 @@
 
 #include "node/queue/machine/command.h"
 
-/* Messages, counted once for each queue. Raft groups need memory for each, and apply them in one entry. A session stores
- * a larger commit in parts of this size, and has its settlements in the last. */
+/* Messages, counted once for each queue. Raft groups need memory for each, and apply them in one entry. A session refuses
+ * a larger commit. */
 enum { TRANSACTION_ATOMIC_ENTRIES = 1 << 20 };
 
 /* Outcomes that may wait in the control lane of one participant. All replicas must agree on it. */

@@ -127,15 +127,6 @@ static void decide(struct backend_channel *c)
     buf_close(&groups);
 }
 
-/* No protocol can tell the client that its commit is not atomic. */
-static void log_split(const struct backend_channel *c)
-{
-    const struct broker_connection *connection = c->connection;
-    broker_note(connection->broker, 1, "queue commit_split vhost=\"%.*s\" user=\"%.*s\" messages=%llu",
-                (int)connection->vhost.size, (const char *)connection->vhost.data, (int)connection->user.size,
-                (const char *)connection->user.data, (unsigned long long)c->commit.entries);
-}
-
 static void begin(struct backend_channel *c)
 {
     const struct port *first = next_port(c, NULL);
@@ -157,7 +148,6 @@ bool backend_commit(void *self, struct backend_channel *c, uint64_t tag)
     CHECK(c->commit.step == STEP_NONE);
     CHECK(!c->commit.holds);
     if (!next_port(c, NULL)) return false;
-    if (c->commit.entries >= TRANSACTION_ATOMIC_ENTRIES) log_split(c);
     c->commit.tag = tag;
     begin(c);
     return true;

@@ -190,16 +190,8 @@ static enum amqp10_progress commit(struct amqp10_link *link, struct amqp10_trans
         settle(t, true);
         amqp10_arrival_settle(link, &(struct amqp10_state){.code = AMQP10_ACCEPTED});
         break;
-    case TRANSACTION_FAILED: /* A rollback says that nothing has happened, so a partial commit ends the session. */
-        if (t->held.stored_parts)
-            amqp10_session_end(link->session,
-                               FAULT(CONDITION_INTERNAL_ERROR,
-                                     "the commit is incomplete: %s. Other messages may have been published, and no "
-                                     "delivery has been settled",
-                                     t->held.failure));
-        else
-            amqp10_arrival_reject(link,
-                                  FAULT(CONDITION_ROLLBACK, "the transaction was rolled back: %s", t->held.failure));
+    case TRANSACTION_FAILED:
+        amqp10_arrival_reject(link, FAULT(CONDITION_ROLLBACK, "the transaction was rolled back: %s", t->held.failure));
     }
     finish(t);
     return AMQP10_DONE;
