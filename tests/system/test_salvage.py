@@ -5,6 +5,7 @@ import subprocess
 import time
 
 import pytest
+from confluent_kafka import Producer
 
 import kafka_kit
 import kit
@@ -307,6 +308,48 @@ def test_kafka_behind_a_hole():
         assert [one.value() for one in kafka_kit.read(cluster.kafka, "orders", 4)] == [b"0", b"1", b"2", b"3"]
         offset = kafka_kit.committed(cluster.kafka, "billing", "orders")[0]
         assert kafka_kit.read(cluster.kafka, "orders", 1, offset=offset)[0].value() in (b"1", b"2")
+
+
+def test_kafka_transactions_around_a_hole():
+    """Only committed records are delivered, whether their transaction began before the lost entry, in it or behind it"""
+    def begin(name, value):
+        if name not in producers:
+            producers[name] = Producer(kafka_kit.configuration(cluster.kafka, transactional_id=name, transaction_timeout_ms=600_000))
+            producers[name].init_transactions(kafka_kit.TIMEOUT)
+            producers[name].list_topics("orders", kafka_kit.TIMEOUT)
+        producers[name].begin_transaction()
+        send(name, value)
+
+    def send(name, value):
+        producers[name].produce("orders", value)
+        assert producers[name].flush(kafka_kit.TIMEOUT) == 0
+
+    def end(name, commits):
+        (producers[name].commit_transaction if commits else producers[name].abort_transaction)(kafka_kit.TIMEOUT)
+
+    producers = {}
+    with kafka_kit.kafka_cluster(settings={"shards": 1}) as cluster:
+        node = cluster.nodes[0]
+        kafka_kit.create_topic(cluster.kafka, "orders")
+        for name in "commits", "aborts", "stays open":
+            begin(name, f"{name} before".encode())
+        begin("damaged", b"the lost record")
+        for name in producers:
+            send(name, f"{name} behind".encode())
+        end("commits", True)
+        end("aborts", False)
+        end("damaged", True)
+        begin("commits", b"aborted next")
+        end("commits", False)
+        begin("aborts", b"committed next")
+        end("aborts", True)
+        kit.kill(node)
+        zero(node, b"the lost record", 8)
+        assert salvage(node)["uncommitted_records"] == 1
+        kit.start(cluster, node)
+        kafka_kit.produce(cluster.kafka, "orders", [b"last"])
+        expected = [b"commits before", b"commits behind", b"damaged behind", b"committed next", b"last"]
+        assert [one.value() for one in kafka_kit.read(cluster.kafka, "orders", 5, isolation_level="read_committed")] == expected
 
 
 @pytest.mark.extended

@@ -94,6 +94,8 @@ def run(node_arguments: list[str]) -> tuple[str, Json]:
     if report["undecided"]:
         lines.append(f"The log does not prove the commits of {len(report['undecided'])} half messages, so they stay open. "
                      "Answer their status checks, or commit them again; warrenctl list_half_messages lists them.")
+    if report["uncommitted_records"]:
+        lines.append(f"{report['uncommitted_records']} Kafka records were left out, because the log has no commit of their transactions.")
     if report["exports"]:
         lines.append("Some queues have lost their names. Once the node runs, this puts their messages into queues named unknown-ID:")
         lines += [f"  warrenctl import_messages {path}" for path in report["exports"]]

@@ -14,6 +14,7 @@
 #include "node/queue/machine/transaction_command.h"
 #include "node/queue/port/port.h"
 #include "node/runtime/recovery/salvage_evidence.h"
+#include "node/runtime/recovery/salvage_kafka.h"
 #include "router/members.h"
 #include "router/queue_arguments.h"
 
@@ -137,6 +138,7 @@ static void filter_queue_command(const struct filtering *f, struct chunk_writer 
                (c->type == COMMAND_STORE_OFFSET && keeps_offsets)) {
         copy_command(w, c);
     } else if (c->type == COMMAND_PARTITION && command_partition_decode(c->payload, &p) && p.op != PARTITION_TRIM) {
+        if (p.transactional_id.size && !salvage_keeps_kafka_batch(f->salvage)) return;
         /* The producer's sequence may have a gap. */
         command_append_encode(w,
                               &(struct command_append){
@@ -291,6 +293,7 @@ void salvage_encode_preparation(const struct salvage *s, uint32_t group, struct 
             configure_open(&w, configure, sync.topology_index);
     for (size_t at = 0; (unnamed = map_u64_next(&s->groups[group].unnamed, &at, NULL));)
         configure_open(&w, *unnamed, sync.topology_index);
+    salvage_encode_kafka_outcomes(s, group, &w);
     if (topology_level(s->topology) >= LEVEL_OF_VERSION_1_1)
         command_transaction_encode(&w, &(struct command_transaction){TRANSACTION_OP_SALVAGE});
     salvage_finish_chunk(&w, chunks);

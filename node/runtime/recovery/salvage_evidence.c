@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/pending_kind.h"
+#include "node/runtime/recovery/salvage_kafka.h"
 #include "node/sites/standby/offline.h"
 
 /* A message that the log of a target has. */
@@ -121,6 +122,7 @@ void evidence_collect(struct salvage *s, uint32_t group, size_t first, struct lo
         salvage_free_map(&s->evidence->commits);
         salvage_free_map(&s->evidence->dead_letters);
     }
+    salvage_decide_kafka(s, group, first, w.state.queues);
     salvaged_state_close(&w.state);
 }
 
@@ -129,6 +131,8 @@ void evidence_close(struct salvage *s)
     struct evidence *e = s->evidence;
     struct map_u64 *maps[] = {&e->commits, &e->dead_letters, &e->pending, &e->queues, &e->transactions};
     for (size_t i = 0; i < sizeof maps / sizeof *maps; i++) salvage_free_map(maps[i]);
+    chunk_writer_close(&e->kafka_outcomes);
+    buf_close(&e->kafka_batches);
     mem_free(e);
     s->evidence = NULL;
 }

@@ -24,6 +24,9 @@ struct evidence {
     struct map_u64 pending;               /* the fingerprints of messages that had left their queues before the gap */
     struct map_u64 queues;                /* the IDs of those that existed then, and can thus be told by their names */
     struct map_u64 transactions;          /* salvage_half.c */
+    struct chunk_writer kafka_outcomes;   /* salvage_kafka.c: a control batch for the transactions that were open */
+    struct buf kafka_batches;             /* a byte for each transactional batch, which says whether it is kept */
+    size_t next_kafka_batch;
 };
 
 /* --- salvage_fingerprint.c; pure. Each returns 0 if the content cannot be such a message. --- */

@@ -128,7 +128,7 @@ void salvage_init(struct salvage *s)
 {
     s->groups = mem_zalloc(s->group_count * sizeof *s->groups);
     s->remains = mem_zalloc(s->group_count * sizeof *s->remains);
-    s->report = json_pack("{s:o, s:o, s:[], s:[], s:[], s:[], s:[]}", "data_dir",
+    s->report = json_pack("{s:i, s:o, s:o, s:[], s:[], s:[], s:[], s:[]}", "uncommitted_records", 0, "data_dir",
                           json_slice(slice_str(s->settings->data_dir)), "originals", json_slice(slice_str(s->aside)),
                           "replaced", "padded", "groups", "unnamed_in", "undecided");
 }

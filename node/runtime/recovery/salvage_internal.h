@@ -42,6 +42,7 @@ struct salvage {
     bool is_resumed;           /* These two come from an interrupted salvage. */
     uint64_t recovery_id;
     struct map_u64 arrivals;           /* salvage_mqtt.c */
+    struct map_u64 kafka_outcomes;     /* salvage_kafka.c */
     struct evidence *evidence;         /* while a queue group is continued behind its gap */
     const struct queue_bounds *bounds; /* Only the simulator has its own. */
     json_t *report;

@@ -7,6 +7,7 @@
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/mqtt_command.h"
 #include "node/runtime/recovery/salvage_evidence.h"
+#include "node/runtime/recovery/salvage_kafka.h"
 
 enum { NUMBERS_PER_MS_BITS = 16 /* The numbers of forwarded messages follow the wall clock. */ };
 
@@ -82,6 +83,7 @@ int salvage_find_arrivals(struct salvage *s)
         code = log_collect_remains(s->fs, path, all, s->group_count, s->err);
         for (uint32_t id = 0; id < s->group_count; id++) {
             salvage_visit_commands(&all[id], note_forward, s);
+            salvage_visit_commands(&all[id], salvage_note_kafka_outcome, s);
             salvage_visit_commands(&all[id], note_taken, &s->groups[id].taken);
             log_remains_close(&all[id]);
         }
@@ -98,6 +100,7 @@ void salvage_forget_arrivals(struct salvage *s)
         mem_free(a);
     }
     map_u64_close(&s->arrivals);
+    salvage_free_map(&s->kafka_outcomes);
     for (uint32_t id = 0; id < s->group_count; id++) salvage_free_map(&s->groups[id].taken);
 }
 

@@ -132,7 +132,7 @@ void kafka_transaction_apply_control(struct queue_machine *m, uint32_t source, c
                      KAFKA_TRANSACTION_COMMITTED + (c->op - TRANSACTION_OP_KAFKA_COMMIT));
 }
 
-/* The outcomes may lie in a lost part of the log. A salvage trades loss for duplicates. */
+/* Only the logs that version 1.2 has salvaged still have open shares here. Later versions end each one before. */
 void kafka_shares_salvage(struct queue_machine *m)
 {
     KAFKA_FOR(kafka_share, share, &m->kafka->shares) {
