@@ -118,10 +118,12 @@ static bool mentions(struct slice text, const char *word)
 
 struct kafka_record_rules kafka_record_rules(const struct topology *t, const struct queue_record *stream)
 {
-    struct kafka_record_rules rules = {UINT64_MAX, INT64_MAX, INT64_MAX};
+    struct kafka_record_rules rules = {UINT64_MAX, INT64_MAX, INT64_MAX, 1};
     struct slice text = kafka_topic_config(t, stream);
-    if (!mentions(text, "message.") && !mentions(text, "compact")) return rules; /* This saves parsing it. */
+    if (!mentions(text, "message.") && !mentions(text, "compact") && !mentions(text, KAFKA_COPIES_KEY))
+        return rules; /* This saves parsing it. */
     json_t *config = json_of(text, NULL);
+    rules.copies_min = kafka_config_integer(config, KAFKA_COPIES_KEY, 1);
     rules.batch_size_max = (uint64_t)kafka_config_integer(config, "max.message.bytes", -1);
     if (topology_level(t) >= LEVEL_OF_VERSION_1_1) {
         int64_t difference_ms = duration_of(config, "message.timestamp.difference.max.ms", INT64_MAX);

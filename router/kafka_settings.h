@@ -8,6 +8,7 @@
 #include "router/kafka_topic.h"
 
 #define KAFKA_CLEANUP_KEY "cleanup.policy"
+#define KAFKA_COPIES_KEY "min.insync.replicas"
 
 /* A value of KAFKA_CLEANUP_KEY. With neither of the two methods, a topic keeps everything. */
 struct kafka_cleanup {
@@ -35,6 +36,7 @@ void kafka_topic_apply_config(const struct topology *t, const struct queue_recor
 struct kafka_record_rules {
     uint64_t batch_size_max;             /* UINT64_MAX: the topic sets no limit. */
     int64_t before_max_ms, after_max_ms; /* How far a timestamp can be from the broker's time; INT64_MAX: any. */
+    int64_t copies_min;                  /* min.insync.replicas */
     bool needs_keys;
     bool refuses_deletion; /* DeleteRecords would remove the last values of keys. */
     bool uses_append_time;

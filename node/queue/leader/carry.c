@@ -156,8 +156,26 @@ static bool is_promise(const struct effect *e)
     return e->type == EFFECT_REPLY || (e->type == EFFECT_APPLIED && e->code == APPLIED_CLOSE);
 }
 
+/* Tells Kafka's producers how many servers have stored every committed entry: a majority, of which one can be the witness. */
+static void add_copies(const struct host *h, struct effects *effects)
+{
+    uint32_t copies = 0;
+    for (size_t i = 0; i < effects->count; i++) {
+        if (effects->items[i].type != EFFECT_APPENDED) continue;
+        if (!copies) {
+            struct group_status status;
+            uint32_t voters = 0;
+            group_status(h->group, &status);
+            for (uint32_t m = 0; m < status.member_count; m++) voters += status.members[m].role == GROUP_VOTER;
+            copies = (voters / 2) + (!status.degraded || voters < 2);
+        }
+        effects->items[i].consumer = copies;
+    }
+}
+
 void carry_effects(struct host *h, struct effects *effects)
 {
+    add_copies(h, effects);
     uint64_t leaver = 0; /* the port whose consumer was the last of a queue that goes */
     uint64_t letter = 0; /* the half message that the next port to be answered has committed */
     for (size_t i = 0; i < effects->count; i++) {
@@ -185,6 +203,7 @@ void carry_welcome(struct host *h, uint64_t port, struct effects *effects)
     uint8_t node = node_of(b, port, &shard);
     if (!node || node >= BROKER_NODES_MAX) return;
     if (h->missed_refusals.count) map_u64_remove(&h->missed_refusals, port);
+    add_copies(h, effects);
     struct mail *m = effects_mail(h, MAIL_WELCOME);
     m->port = port;
     uint64_t bytes = 0;

@@ -66,6 +66,7 @@ struct partition_result {
     uint64_t offset; /* of the batch's first record */
     uint64_t first;  /* the stream's start offset after the command */
     uint64_t append_ms; /* the time that the records got with `uses_append_time`, or 0 */
+    uint32_t copies;    /* The leader adds how many servers have the entry at least. A leader of version 1.2 says 0. */
 };
 
 /* Appends the command, and copies the batch. */

@@ -77,7 +77,7 @@ void port_appended(struct port *p, const struct effect *e)
         size_t middle = low + (high - low) / 2;
         const struct port_tag *t = &p->tags[(p->tag_head + middle) & (p->tag_capacity - 1)];
         if (t->number == e->number) {
-            struct partition_result result = {e->code, e->appended.offset, e->appended.first, e->append_ms};
+            struct partition_result result = {e->code, e->appended.offset, e->appended.first, e->append_ms, e->consumer};
             session_appended(p->channel->connection->session, t->tag, &result);
             return;
         }

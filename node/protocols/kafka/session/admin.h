@@ -111,7 +111,7 @@ extern const struct kafka_config_row kafka_config_table[]; /* Ends with a zeroed
 enum rule_result kafka_config_change(struct kafka_job *job, json_t *config, const struct kafka_config_change *change);
 
 /* Refuses values that contradict each other. Call it after the last change. */
-enum rule_result kafka_config_check(struct kafka_job *job, const json_t *config);
+enum rule_result kafka_config_check(struct kafka_session *s, struct kafka_job *job, const json_t *config);
 
 /* Makes `config` the job's, and drops the reference. */
 void kafka_config_finish(struct kafka_job *job, json_t *config);

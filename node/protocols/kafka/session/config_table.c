@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "node/protocols/kafka/session/admin.h"
+#include "node/protocols/kafka/session/replicas.h"
 #include "router/kafka_settings.h"
 
 enum { SET, DELETE, APPEND, SUBTRACT };
@@ -26,6 +27,7 @@ const struct kafka_config_row kafka_config_table[] = {
     {"message.timestamp.after.max.ms", NEVER, KAFKA_CONFIG_LONG},
     {"message.timestamp.before.max.ms", NEVER, KAFKA_CONFIG_LONG},
     {"message.timestamp.difference.max.ms", NEVER, KAFKA_CONFIG_LONG},
+    {KAFKA_COPIES_KEY, "1", KAFKA_CONFIG_INT, 1},
     {"remote.storage.enable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "false"},
 
     /* These tune Kafka's storage and replication. They are stored, and have no effect. */
@@ -43,7 +45,6 @@ const struct kafka_config_row kafka_config_table[] = {
     {"local.retention.ms", "-2", KAFKA_CONFIG_LONG, -2},
     {"message.downconversion.enable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
     {"message.format.version", "3.0-IV1", KAFKA_CONFIG_STRING},
-    {"min.insync.replicas", "1", KAFKA_CONFIG_INT, 1},
     {"preallocate", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
     {"remote.log.copy.disable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
     {"remote.log.delete.on.disable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
@@ -130,8 +131,14 @@ enum rule_result kafka_config_change(struct kafka_job *job, json_t *config, cons
     return RULE_DONE;
 }
 
-enum rule_result kafka_config_check(struct kafka_job *job, const json_t *config)
+enum rule_result kafka_config_check(struct kafka_session *s, struct kafka_job *job, const json_t *config)
 {
+    int replicas = kafka_replica_count(s, kafka_job_partition(s, job, 0)), majority = (replicas / 2) + 1;
+    if (kafka_config_integer(config, KAFKA_COPIES_KEY, 1) > majority)
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG,
+                              KAFKA_COPIES_KEY " can be at most %d, because a majority of the topic's %d replicas "
+                                               "acknowledges a write",
+                              majority, replicas);
     if (kafka_config_integer(config, "min.compaction.lag.ms", 0) <=
         kafka_config_integer(config, "max.compaction.lag.ms", INT64_MAX))
         return RULE_DONE;

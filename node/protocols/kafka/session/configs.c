@@ -182,7 +182,7 @@ static enum rule_result alter(struct kafka_session *s, struct kafka_job *job)
     json_t *config = job->request->key == KAFKA_API_ALTER_CONFIGS ? json_object() : read_config(s, job);
     for (uint32_t i = 0; i < resource->configs.count && result == RULE_DONE; i++)
         result = kafka_config_change(job, config, &resource->configs.items[i]);
-    if (result == RULE_DONE) result = kafka_config_check(job, config);
+    if (result == RULE_DONE) result = kafka_config_check(s, job, config);
     kafka_config_finish(job, config);
     job->partitions = topic.partitions;
     job->digest = kafka_config_digest(access_topology(&s->principal), access_vhost(&s->principal), job->topic);

@@ -3,6 +3,7 @@
 
 #include "node/formats/kafka/batch.h"
 #include "node/protocols/kafka/session/produce_writes.h"
+#include "node/protocols/kafka/session/replicas.h"
 #include "router/kafka_settings.h"
 
 enum {
@@ -10,6 +11,7 @@ enum {
     STEP_BYTES = 1 << 20,    /* are checked before other connections can have their turn */
     PARTITION_BYTES = 256,   /* what looking up a partition counts for */
     REASON_SIZE = 200,
+    ACKS_ALL = -1,
 };
 
 /* Closing the connection is the only way to tell a producer with acks=0 of a failure. */
@@ -130,6 +132,11 @@ static size_t append(struct kafka_session *s, struct kafka_write_set *set, const
         error = KAFKA_INVALID_RECORD;
         reason = "a transactional batch needs a transactional ID in its request";
     }
+    int64_t copies_min = set->request->body.produce.acks == ACKS_ALL ? rules.copies_min : 1;
+    if (!error) {
+        reason = kafka_replicas_shortage(s, stream->group, copies_min);
+        if (reason) error = KAFKA_NOT_ENOUGH_REPLICAS;
+    }
     if (error) {
         kafka_writes_refuse(s, set, (int16_t)error, reason);
         return records.size + scratch->capacity;
@@ -145,7 +152,7 @@ static size_t append(struct kafka_session *s, struct kafka_write_set *set, const
     if (!rules.uses_append_time) limit_arrival(&rules, &batch, &command);
     s->stats.publish += batch.count;
     if (set->request->body.produce.acks) s->stats.publish_to_confirm += batch.count;
-    kafka_writes_send(s, set, stream->group, &command, &batch);
+    kafka_writes_send(s, set, stream->group, &command, &batch)->copies_min = copies_min;
     return work;
 }
 

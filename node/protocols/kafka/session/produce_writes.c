@@ -62,11 +62,12 @@ static void set_error(struct kafka_session *s, struct kafka_write *w, int16_t er
 void kafka_writes_refuse(struct kafka_session *s, struct kafka_write_set *set, int16_t error, const char *reason)
 {
     CHECK(error);
+    if (error == KAFKA_NOT_ENOUGH_REPLICAS) kafka_writes_of(s)->retries_until_ms = s->conn.now_ms + RETRY_GRACE_MS;
     set_error(s, add(set), error, reason);
 }
 
-void kafka_writes_send(struct kafka_session *s, struct kafka_write_set *set, uint32_t group,
-                       const struct command_partition *command, const struct kafka_batch *batch)
+struct kafka_write *kafka_writes_send(struct kafka_session *s, struct kafka_write_set *set, uint32_t group,
+                                      const struct command_partition *command, const struct kafka_batch *batch)
 {
     struct kafka_writes *all = kafka_writes_of(s);
     struct kafka_write *w = add(set);
@@ -82,6 +83,7 @@ void kafka_writes_send(struct kafka_session *s, struct kafka_write_set *set, uin
     map_u64_set(&all->by_tag, w->tag, w);
     set->outstanding++;
     s->backend->partition(s->backend->self, kafka_channel(s, KAFKA_FAMILY_PRODUCE, 0), group, &sent, w->tag);
+    return w;
 }
 
 /* Responses keep the order of the requests, so only the oldest request can end. */
@@ -120,6 +122,8 @@ static void on_appended(struct kafka_session *s, uint64_t tag, const struct part
     if (!w || result->outcome >= PARTITION_OUTCOMES) return;
     set_error(s, w, outcomes[result->outcome].error, outcomes[result->outcome].reason);
     kafka_resume_note(s, &w->batch, result->outcome);
+    if (!w->error && result->copies && result->copies < w->copies_min)
+        set_error(s, w, KAFKA_NOT_ENOUGH_REPLICAS_AFTER_APPEND, "the batch has fewer copies than min.insync.replicas demands");
     if (!w->error) w->offset = (int64_t)result->offset;
     if (result->append_ms) w->append_ms = (int64_t)result->append_ms;
     if (result->outcome != PARTITION_NOT_FOUND) w->first = (int64_t)result->first;

@@ -33,6 +33,7 @@ struct kafka_write {
     uint64_t tag;
     struct kafka_batch_id batch;
     uint32_t records;
+    int64_t copies_min; /* With fewer, the producer gets no acknowledgement. */
     int16_t error;
     const char *reason;    /* static, or NULL */
     int64_t offset, first; /* as in struct partition_result, or -1 */
@@ -62,10 +63,10 @@ struct kafka_write_set *kafka_writes_begin(struct kafka_request *r, size_t parti
 /* Returns true while the next partition has to wait for earlier ones. */
 bool kafka_writes_are_full(const struct kafka_session *s);
 /* These add the next partition to the set: one that has failed, or one whose command is copied and sent.
- * `batch` is NULL unless the command has one. */
+ * `batch` is NULL unless the command has one. The result of the latter arrives in a later turn. */
 void kafka_writes_refuse(struct kafka_session *s, struct kafka_write_set *set, int16_t error, const char *reason);
-void kafka_writes_send(struct kafka_session *s, struct kafka_write_set *set, uint32_t group,
-                       const struct command_partition *command, const struct kafka_batch *batch);
+struct kafka_write *kafka_writes_send(struct kafka_session *s, struct kafka_write_set *set, uint32_t group,
+                                      const struct command_partition *command, const struct kafka_batch *batch);
 /* Calls `respond` and ends the request when all results have come, or after the timeout. The handler returns the result. */
 enum kafka_progress kafka_writes_await(struct kafka_session *s, struct kafka_write_set *set, int32_t timeout_ms);
 

@@ -27,6 +27,26 @@ static uint64_t reached_among(const struct kafka_session *s, uint64_t nodes)
     return nodes;
 }
 
+int16_t kafka_replica_count(const struct kafka_session *s, const struct queue_record *stream)
+{
+    const struct topology *t = access_topology(&s->principal);
+    uint64_t placed = stream ? kafka_replica_nodes(s, stream->group) : 0;
+    uint32_t usual = topology_usual_replicas(t), servers = topology_member_count(t) - (topology_witness(t) != 0);
+    if (placed) return (int16_t)__builtin_popcountll(placed);
+    return (int16_t)(usual < servers ? usual : servers);
+}
+
+const char *kafka_replicas_shortage(const struct kafka_session *s, uint32_t group, int64_t copies)
+{
+    if (copies <= 1) return NULL;
+    uint64_t replicas = kafka_replica_nodes(s, group);
+    if (copies > (__builtin_popcountll(replicas) / 2) + 1)
+        return "min.insync.replicas exceeds a majority of the partition's replicas; lower it, or add replicas";
+    if (copies > __builtin_popcountll(reached_among(s, replicas)))
+        return "fewer replicas are reachable than min.insync.replicas demands";
+    return NULL;
+}
+
 /* Tools take the first replica for the preferred leader. */
 static kafka_int32s list_nodes(struct kafka_arena *arena, uint64_t nodes, int32_t leader)
 {

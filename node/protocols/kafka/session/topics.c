@@ -70,7 +70,7 @@ static enum rule_result read_layout(struct kafka_session *s, struct kafka_job *j
     return RULE_DONE;
 }
 
-static enum rule_result read_config(struct kafka_job *job, const struct kafka_new_topic *topic)
+static enum rule_result read_config(struct kafka_session *s, struct kafka_job *job, const struct kafka_new_topic *topic)
 {
     enum rule_result result = RULE_DONE;
     json_t *config = json_object();
@@ -79,7 +79,7 @@ static enum rule_result read_config(struct kafka_job *job, const struct kafka_ne
                                              .value = topic->configs.items[i].value};
         result = kafka_config_change(job, config, &change);
     }
-    if (result == RULE_DONE) result = kafka_config_check(job, config);
+    if (result == RULE_DONE) result = kafka_config_check(s, job, config);
     kafka_config_finish(job, config);
     return result;
 }
@@ -96,17 +96,8 @@ static enum rule_result create_topic(struct kafka_session *s, struct kafka_job *
         enum rule_result result = kafka_job_find_topic(s, job, KAFKA_USE_DESCRIBE, &existing);
         return result == RULE_DONE ? kafka_job_next(job, NULL) : result;
     }
-    if (read_layout(s, job, topic) != RULE_DONE || read_config(job, topic) != RULE_DONE) return RULE_REFUSED;
+    if (read_layout(s, job, topic) != RULE_DONE || read_config(s, job, topic) != RULE_DONE) return RULE_REFUSED;
     return kafka_job_next(job, kafka_build_topic);
-}
-
-static int16_t count_replicas(const struct kafka_session *s, const struct queue_record *stream)
-{
-    const struct topology *t = access_topology(&s->principal);
-    uint64_t placed = stream ? kafka_replica_nodes(s, stream->group) : 0;
-    uint32_t usual = topology_usual_replicas(t), nodes = topology_member_count(t);
-    if (placed) return (int16_t)__builtin_popcountll(placed);
-    return (int16_t)(usual < nodes ? usual : nodes);
 }
 
 static void record_creation(struct kafka_session *s, struct kafka_job *job)
@@ -118,7 +109,7 @@ static void record_creation(struct kafka_session *s, struct kafka_job *job)
     if (job->error || job->request->version < CREATE_VERSION_WITH_CONFIGS) return;
     result->id = kafka_topic_id_of(s, job->topic);
     result->partition_count = (int32_t)job->partitions;
-    result->replication_factor = count_replicas(s, kafka_job_partition(s, job, 0));
+    result->replication_factor = kafka_replica_count(s, kafka_job_partition(s, job, 0));
     job->described = &result->configs;
     kafka_job_describe_topic(s, job);
 }
