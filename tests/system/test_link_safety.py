@@ -36,12 +36,13 @@ def test_changed_stream_shovel(node: Node) -> None:
 
 
 def test_compressed_batch() -> None:
-    """a shovel stops at a compressed sub-batch until it is told to skip it"""
+    """shovels of both protocols copy the messages of a compressed sub-batch"""
     port = free_base_port()
     with kit.cluster(nodes=1, settings={"stream.listeners.tcp.1": f"127.0.0.1:{port}"}) as made, kit.connected(made.nodes[0]) as connection:
         node, api = made.nodes[0], Api(made.nodes[0])
         kit.declare(connection, "in", arguments=STREAM)
         kit.declare(connection, "copy")
+        kit.declare(connection, "out")
         set_shovel(api, "amqp10", dest_uri=LOCAL, dest_address="/queues/copy", **AMQP10)
         kit.wait_for("the offset", lambda: shovel(api, "amqp10").get("src_offset") == 0)
         kit.publish(connection, "in", [b"before"])
@@ -49,11 +50,8 @@ def test_compressed_batch() -> None:
             publish_compressed(client, "in")
         kit.publish(connection, "in", [b"after"])
         set_shovel(api, "s", dest_uri=LOCAL, src_consumer_args={"x-stream-offset": "first"})
-        for name, queue in ("s", "out"), ("amqp10", "copy"):
-            kit.wait_for("the error", lambda name=name: "compressed messages at offset 1" in shovel(api, name).get("reason", ""))
-            assert ready(connection, queue) == 1
-        set_shovel(api, "s", dest_uri=LOCAL, src_consumer_args={"x-stream-offset": "first", "x-skip-compressed": True})
-        Ctl(node.http_port).wait_for(["before", "after"], "--queue", "out")
+        for queue in "out", "copy":
+            Ctl(node.http_port).wait_for(["before", *(body.decode() for body in kit.numbered(3)), "after"], "--queue", queue)
 
 
 @pytest.mark.parametrize("durable", [True, False])

@@ -73,8 +73,8 @@ def _note_junction(pair: Pair, key: Key) -> None:
     stream = _copy_of(pair, key)
     stream.prepare_return(is_lacking=not last)
     if stream.has_skipped_batches():
-        raise Stopped(f"stream {named(key)} has compressed sub-batches, which cannot return; copy them with a stream protocol client, and "
-                      "delete the stream in Warren")
+        raise Stopped(f"stream {named(key)} has sub-batches that cannot be decompressed; copy them with a stream protocol client, "
+                      "and delete the stream in Warren")
     first = max(stream.state["returns_from"], pair.warren.api.get(path_of("queues", *key))["first_offset"])
     pair.store.write({name: {"first": first, "chunk": last[0] if last else None}})
 

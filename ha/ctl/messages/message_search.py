@@ -34,7 +34,7 @@ SKIP_REASONS = {
     "not_permitted": "you have no read permission",
     "exclusive": "the queue is exclusive",
     "unreadable": "the stored data cannot be read",
-    "compressed": "only stream protocol clients can read compressed messages",
+    "compressed": "the messages cannot be decompressed",
     "no_leader": "it has no leader",
     "unrouted": "they are between queues, and have no target yet",
     "too_large": "a stream protocol message above 18 MiB can be exported only from a backup",

@@ -9,9 +9,9 @@ PREFETCH = 1000     # It is fixed, because a shovel replaces its consumer to cha
 
 
 def return_definition(rabbit: Rabbit, stream: Key) -> Item:
-    """The shovel begins after the offset that is stored under OWN_NAME. The cut-over reports compressed messages itself."""
+    """The shovel begins after the offset that is stored under OWN_NAME."""
     return {"src-uri": f"amqp:///{quote(stream[0])}", "src-queue": stream[1], "src-predeclared": True,
-            "src-consumer-args": {"x-stream-offset": "first", "x-stream-reference": OWN_NAME, "x-skip-compressed": True},
+            "src-consumer-args": {"x-stream-offset": "first", "x-stream-reference": OWN_NAME},
             "src-prefetch-count": PREFETCH, "dest-uri": rabbit.uris(stream[0]), "dest-queue": stream[1], "dest-predeclared": True,
             "dest-preserve": True, "dest-await-consumer": False}
 

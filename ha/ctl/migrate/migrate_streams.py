@@ -40,7 +40,7 @@ def tracking(api: Api, key: Key) -> Item:
 
 
 def examine(api: Api, key: Key, offset: int) -> Item:
-    """Counts a part of Warren's stream from `offset`: the messages that it has `looked_at`, and the `compressed` ones among them.
+    """Counts a part of Warren's stream from `offset`: the messages that it has `looked_at`, and as `compressed` the unreadable ones.
 
     Without a header to compare, Warren would only subtract the offsets."""
     question = {"action": "replay", "dry_run": True, "from": offset, "headers": {OWN_NAME: OWN_NAME}}
@@ -117,7 +117,7 @@ class StreamCopy:
             self._save()
 
     def has_skipped_batches(self) -> bool:
-        """Returns True if the part that the way back returns has compressed sub-batches."""
+        """Returns True if the part that the way back returns has sub-batches that cannot be decompressed."""
         part = {"next": self.state.get("returns_from", 0), "compressed": 0}
         while part["next"] is not None and not part["compressed"]:
             part = examine(self.api, self.key, part["next"])

@@ -8,7 +8,7 @@ import typing
 from ..cli import escape
 from ..cli.call import Call
 from ..cli.formatters import Message, Report
-from ..cli.outcome import TEMPORARY, USAGE, BadUsage, Failure, Refused
+from ..cli.outcome import PARTIAL, TEMPORARY, USAGE, BadUsage, Failure, Refused
 from ..cli.progress import Progress
 from ..client.api import path_of
 from ..commands import OWN, command
@@ -215,9 +215,10 @@ def replay_messages(call: Call) -> Message:
         progress.count(looked_at, looked_at + answer["left"])
         if answer["next"] is None:
             progress.end()
-            left_out = (f"; {compressed} compressed messages were skipped, because only stream "
-                        "protocol clients can read them") if compressed else ""
-            return Message(f"{found} messages {'would be' if dry else 'were'} copied{left_out}", "message")
+            text = f"{found} messages {'would be' if dry else 'were'} copied"
+            if compressed:
+                raise Failure(f"{text}; {compressed} messages cannot be decompressed, and were skipped", PARTIAL)
+            return Message(text, "message")
         asked["from"], asked["until"] = answer["next"], answer["until"]
 
 

@@ -28,9 +28,6 @@
 /* A capability of an AMQP 1.0 broker: it tells a link if a refused message exceeds max-length-bytes. */
 #define AMQP_LINK_SIZE_CAPABILITY "warren:size-check"
 
-/* A consumer argument. Unless it is true, a link's channel is closed at a compressed sub-batch of a stream. */
-#define AMQP_LINK_SKIP_COMPRESSED "x-skip-compressed"
-
 /* An argument of a passive queue.declare. For a stream, the reply's queue name is AMQP_LINK_STREAM_REPLY, followed by
  * the stream's ID and its next offset in hexadecimal. The numbers of its fork point and its restart point may follow
  * (node/queue/machine/fork_point.h). With AMQP_LINK_REPLAYS, an ordinary queue's replay log counts as a stream. */

@@ -36,7 +36,7 @@ function replay(place, values) {
     };
     let [copied, examined, compressed] = [0, 0, 0];
     const text = () =>
-        `Messages ${request.dry_run ? "to copy" : "copied"}: ${count(copied)}.${compressed ? ` Compressed messages skipped: ${count(compressed)}.` : ""}`;
+        `Messages ${request.dry_run ? "to copy" : "copied"}: ${count(copied)}.${compressed ? ` Skipped because they cannot be decompressed: ${count(compressed)}.` : ""}`;
     async function step() {
         const reply = await call("POST", `${place}/actions`, request);
         Object.assign(request, {from: reply.next, until: reply.until});

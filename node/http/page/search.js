@@ -23,7 +23,7 @@ const SKIP_REASONS = {
     not_permitted: "you have no read permission",
     exclusive: "it is exclusive to one connection",
     unreadable: "the data cannot be read",
-    compressed: "the messages are compressed",
+    compressed: "the messages cannot be decompressed",
     no_leader: "it has no leader",
 };
 

@@ -88,6 +88,7 @@ struct fetching {
     struct slice arguments;
     uint64_t offset;    /* Of the first message that is wanted from a stream. */
     uint64_t next, end; /* The stream is known to have unread messages between these offsets. */
+    uint64_t unreadable_end; /* The offset after a sub-batch that cannot be decompressed, or 0. */
     bool at_end;
     uint64_t properties_bytes, body_bytes; /* that the caller keeps */
     bool is_over_budget; /* It stays set, because the rest of a stream's read range has been dropped. */
@@ -117,7 +118,7 @@ static enum rule_result refuse_over_budget(struct refusal *refusal)
 
 static bool wants_more(struct fetching *f)
 {
-    return check_budget(f) && f->count < f->request->count && f->properties_bytes < FETCH_PROPERTIES_BYTES_MAX &&
+    return !f->unreadable_end && check_budget(f) && f->count < f->request->count && f->properties_bytes < FETCH_PROPERTIES_BYTES_MAX &&
            f->body_bytes < FETCH_BODY_BYTES_MAX;
 }
 
@@ -342,6 +343,7 @@ static void take_piece(struct api_client *c, void *arg, struct part bytes, uint6
             c->stats.deliver++;
             take(c, f, &d);
         }
+        if (messages.has_skipped && f->next > f->offset) f->unreadable_end = f->next;
         log_line_close(&messages);
     }
     buf_close(&scratch);
@@ -360,5 +362,8 @@ bool operation_read_stream(struct api_session *s, const struct fetch_request *re
     while (wants_more(&f) && api_session_run(s, f.next < f.end ? &read_stored : &read_new, &f, refusal)) pass_on(&f);
     buf_close(&f.copies);
     if (f.is_over_budget) refuse_over_budget(refusal);
-    return f.count || (!f.is_over_budget && f.next >= f.end);
+    else if (f.unreadable_end)
+        rule_refuse(refusal, REFUSED_PRECONDITION, "the messages before offset %llu cannot be decompressed; start there",
+                    (unsigned long long)f.unreadable_end);
+    return f.count || (!f.is_over_budget && !f.unreadable_end && f.next >= f.end);
 }

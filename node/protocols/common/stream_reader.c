@@ -100,7 +100,7 @@ bool stream_reader_refill(struct stream_reader *r, bool wants_more)
     return r->range.lines != 0;
 }
 
-/* Within a batch, only compressed messages and compaction leave a gap in the offsets. */
+/* Within a batch, only unreadable messages and compaction leave a gap in the offsets. */
 static bool next_in_batch(struct stream_reader *r, struct log_message *m)
 {
     if (!r->is_in_batch || r->has_stopped) return false;
@@ -108,7 +108,7 @@ static bool next_in_batch(struct stream_reader *r, struct log_message *m)
     uint64_t expected = r->batch.offset;
     bool found = log_line_next(&r->batch, m);
     uint64_t reached = found ? m->offset : r->batch.offset;
-    r->has_stopped = r->stops_at_compressed && reached > expected && reached > r->offset &&
+    r->has_stopped = reached > expected && reached > r->offset &&
                      !(run_piece_line(&r->range, r->next_batch).flags & RUN_COMPACTED);
     return found && !r->has_stopped;
 }

@@ -20,9 +20,13 @@ struct stream_reader {
     uint64_t offset, not_before_ms; /* Earlier messages are skipped. */
     uint32_t id, next_batch;
     bool has_begun, has_requested, is_in_batch;
-    bool stops_at_compressed; /* Set by the owner. Otherwise stream_reader_next() skips compressed sub-batches. */
-    bool has_stopped;         /* It has reached one, and returns no more messages. */
+    bool has_stopped; /* It has reached a sub-batch that it cannot read, and returns no more messages. */
 };
+
+/* The error that the owner reports when the reader has stopped. It takes the offsets of STREAM_READER_UNREADABLE_ARG(). */
+#define STREAM_READER_UNREADABLE \
+    "the messages at offsets %llu to %llu cannot be decompressed; read them with a stream protocol client, or start after them"
+#define STREAM_READER_UNREADABLE_ARG(r) (unsigned long long)(r)->offset, (unsigned long long)(r)->batch.offset - 1
 
 /* Refuses a consumer that has no credit of its own, unless prefetch and acknowledgements limit it. Never waits. */
 enum rule_result stream_reader_check_prefetch(const struct principal *p, struct slice stream, uint32_t prefetch,

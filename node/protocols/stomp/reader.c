@@ -102,7 +102,10 @@ void stomp_readers_deliver(struct stomp_session *s)
 {
     LIST_FOR(&s->readers, link) {
         struct stomp_subscription *sub = LIST_ITEM(link, struct stomp_subscription, reading);
-        if (s->channel && !s->cancelled && sub->state == STOMP_ATTACHED)
-            (sub->reader->browser ? browse : deliver)(s, sub);
+        if (!s->channel || s->cancelled || sub->state != STOMP_ATTACHED) continue;
+        (sub->reader->browser ? browse : deliver)(s, sub);
+        if (!sub->reader->has_stopped || sub->unacked_count) continue;
+        stomp_fail(s, "Unreadable messages", STREAM_READER_UNREADABLE, STREAM_READER_UNREADABLE_ARG(sub->reader));
+        return;
     }
 }

@@ -173,7 +173,6 @@ void kafka_put_line(struct buf *out, const struct run_piece *piece, const struct
     struct log_message message;
     kafka_batch_begin(&c.builder, out, (int64_t)c.next);
     log_line_open(&messages, piece, line);
-    messages.decompresses = true;
     while (log_line_next(&messages, &message) && message.offset < end) {
         add_placeholders(&c, message.offset);
         if (message.offset == c.next) add_message(&c, &message);

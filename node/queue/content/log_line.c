@@ -19,7 +19,7 @@ static void open_records(struct log_line_reader *l, const struct run_line *line)
     if (kafka_batch_next(&l->entries, &batch)) kafka_records_open(&l->records->rest, &batch, &l->plain);
 }
 
-/* Batches are checked before they are stored. If one is unreadable anyway, it counts as a compressed sub-batch. */
+/* Batches are checked before they are stored. If one is unreadable anyway, it leaves a gap like such a sub-batch. */
 static bool next_record(struct log_line_reader *l, struct log_message *m)
 {
     struct log_line_records *r = l->records;
@@ -89,9 +89,14 @@ bool log_line_next(struct log_line_reader *l, struct log_message *m)
         if (reader_left(&l->packed) && next_packed(l, m)) return true;
         if (!run_entry_next(&l->entries, &e)) return false;
         uint32_t place = l->place++;
-        if (e.packed && !e.compression) l->packed = reader_of(e.bytes);
-        else if (e.packed && l->decompresses && decompress(l, &e)) l->packed = reader_of(buf_slice(&l->plain));
-        else if (e.packed) l->offset += e.messages;
+        if (e.packed && !e.compression) {
+            l->packed = reader_of(e.bytes);
+        } else if (e.packed && decompress(l, &e)) {
+            l->packed = reader_of(buf_slice(&l->plain));
+        } else if (e.packed) {
+            l->offset += e.messages;
+            l->has_skipped = true;
+        }
         if (e.packed) continue;
         *m = (struct log_message){.offset = l->offset++, .bytes = e.bytes, .is_content = l->contents};
         if (place == l->original) {

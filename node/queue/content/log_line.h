@@ -18,7 +18,7 @@ struct log_line_reader {
     uint32_t original;                        /* the place whose properties come next in `originals` */
     bool contents;                            /* it has contents of AMQP 0-9-1: an ordinary queue kept them */
     uint64_t offset;                          /* of the next message */
-    bool decompresses;                        /* Set by the owner, to read compressed sub-batches too. */
+    bool has_skipped;                         /* It has passed a sub-batch that cannot be read. */
     struct buf plain;                         /* The decompressed sub-batch or Kafka batch. */
     struct log_line_records *records;         /* NULL unless the line is a Kafka batch. */
 };
@@ -38,8 +38,8 @@ void log_line_close(struct log_line_reader *l);
 /* In a Kafka batch, continues at `offset` without converting earlier records. It goes back no further than to the last
  * message that was returned. Has no effect on other lines. */
 void log_line_seek_record(struct log_line_reader *l, uint64_t offset);
-/* False: the line is over. Compressed sub-batches are left out, as by RabbitMQ: a gap in the offsets. Compaction
- * leaves gaps too. */
+/* False: the line is over. A sub-batch that is malformed, has a private compression format or exceeds
+ * KAFKA_BATCH_PLAIN_MAX leaves a gap in the offsets, which the caller must report. Compaction leaves gaps too. */
 bool log_line_next(struct log_line_reader *l, struct log_message *m);
 /* `log`: its name, which is the routing key of messages that say none, as they came by the stream protocol. `scratch` is
  * cleared if it is needed; `c` borrows from it, too. */

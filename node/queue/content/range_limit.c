@@ -6,22 +6,28 @@
 enum { PLAIN_BYTES = 16 << 20 /* A range ends with the batch that exceeds this. */ };
 enum { LZ4_RATIO_MAX = 255 /* Snappy's is lower. */ };
 
-/* Sets `payload` if the line is a Kafka batch. */
-static enum kafka_compression compression_of(const struct run_piece *piece, uint32_t index, struct slice *payload)
+/* Sets `payload` if the line is a Kafka batch, or a sub-batch that counts. */
+static enum kafka_compression compression_of(const struct run_piece *piece, uint32_t index, bool counts_sub_batches,
+                                             struct slice *payload)
 {
     struct run_line line = run_piece_line(piece, index);
-    struct kafka_batch batch;
-    if (!(line.flags & RUN_KAFKA)) return KAFKA_UNCOMPRESSED;
     struct reader r = reader_of(run_piece_entries(piece, &line));
-    if (!kafka_batch_next(&r, &batch)) return KAFKA_UNCOMPRESSED;
-    *payload = slice_of(batch.bytes.data + KAFKA_BATCH_HEADER_SIZE, batch.bytes.size - KAFKA_BATCH_HEADER_SIZE);
-    return batch.attributes & KAFKA_BATCH_COMPRESSION;
+    struct kafka_batch batch;
+    struct run_entry entry;
+    if (line.flags & RUN_KAFKA) {
+        if (!kafka_batch_next(&r, &batch)) return KAFKA_UNCOMPRESSED;
+        *payload = slice_of(batch.bytes.data + KAFKA_BATCH_HEADER_SIZE, batch.bytes.size - KAFKA_BATCH_HEADER_SIZE);
+        return batch.attributes & KAFKA_BATCH_COMPRESSION;
+    }
+    if (!counts_sub_batches || !(line.flags & RUN_PACKED) || !run_entry_next(&r, &entry)) return KAFKA_UNCOMPRESSED;
+    *payload = entry.bytes;
+    return entry.compression;
 }
 
-static uint64_t expansion_of(const struct run_piece *piece, uint32_t index)
+static uint64_t expansion_of(const struct run_piece *piece, uint32_t index, bool counts_sub_batches)
 {
     struct slice payload = {0};
-    return compression_of(piece, index, &payload) == KAFKA_ZSTD ? kafka_zstd_bound(payload) : 0;
+    return compression_of(piece, index, counts_sub_batches, &payload) == KAFKA_ZSTD ? kafka_zstd_bound(payload) : 0;
 }
 
 static uint64_t plain_size_of(enum kafka_compression format, struct slice payload, struct buf *scratch)
@@ -37,7 +43,7 @@ static uint64_t plain_size_of(enum kafka_compression format, struct slice payloa
     return scratch->size;
 }
 
-uint64_t range_memory(struct part range)
+uint64_t range_memory(struct part range, bool counts_sub_batches)
 {
     struct run_piece piece;
     struct buf scratch = {0};
@@ -45,7 +51,7 @@ uint64_t range_memory(struct part range)
     if (!range.blob || !run_piece_open(range, &piece)) return 0;
     for (uint32_t i = 0; i < piece.lines; i++) {
         struct slice payload = {0};
-        enum kafka_compression format = compression_of(&piece, i, &payload);
+        enum kafka_compression format = compression_of(&piece, i, counts_sub_batches, &payload);
         uint64_t size = plain_size_of(format, payload, &scratch);
         if (size > largest) largest = size;
     }
@@ -80,13 +86,14 @@ uint64_t range_offsets(struct part range)
     return last.first + last.messages - run_piece_line(&piece, 0).first;
 }
 
-struct blob *range_limit(struct part range, uint64_t *end)
+struct blob *range_limit(struct part range, bool counts_sub_batches, uint64_t *end)
 {
     struct run_piece piece;
     struct buf out = {0};
     uint32_t count = 0;
     if (!range.blob || !run_piece_open(range, &piece)) return NULL;
-    for (uint64_t bytes = 0; count < piece.lines && bytes <= PLAIN_BYTES; count++) bytes += expansion_of(&piece, count);
+    for (uint64_t bytes = 0; count < piece.lines && bytes <= PLAIN_BYTES; count++)
+        bytes += u64_min(expansion_of(&piece, count, counts_sub_batches), KAFKA_BATCH_PLAIN_MAX);
     if (count == piece.lines) return NULL;
     buf_put_le32(&out, count);
     buf_put_le32(&out, RUN_VERSION);

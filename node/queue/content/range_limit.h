@@ -8,8 +8,8 @@
 enum { RANGE_SMALL_BYTES = 2 << 20 };
 
 /* Returns the size of the range plus that of its largest batch after decompression. Batches that cannot exceed
- * RANGE_SMALL_BYTES may be left out. */
-uint64_t range_memory(struct part range);
+ * RANGE_SMALL_BYTES may be left out. `counts_sub_batches` is false for the stream protocol, whose clients decompress them. */
+uint64_t range_memory(struct part range, bool counts_sub_batches);
 
 /* Returns the size of the stream protocol's compressed sub-batches after decompression, with the same exception. It counts
  * no further than a Kafka request reads. */
@@ -20,6 +20,6 @@ uint64_t range_offsets(struct part range);
 
 /* Returns NULL if the range is within the limit. Otherwise it returns a new range with the first batches, which the
  * caller unrefs, and sets `*end` to the offset after them. */
-struct blob *range_limit(struct part range, uint64_t *end);
+struct blob *range_limit(struct part range, bool counts_sub_batches, uint64_t *end);
 
 #endif

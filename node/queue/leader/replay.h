@@ -34,7 +34,7 @@ struct replayer {
     uint64_t left;                 /* the messages between those two */
     bool stops;                    /* no more after those that are proposed */
     uint64_t looked, copied;       /* so far */
-    uint64_t compressed;           /* of `looked`, what only clients of the stream protocol can read: it is left out */
+    uint64_t compressed;           /* of `looked`, what cannot be decompressed: it is left out */
     uint64_t proposed, copies;     /* the offset behind those that are proposed; 0: none are. How many they are */
     uint64_t waiting;              /* copies that the target has yet to accept */
     bool is_at_damage;             /* It waits for a message that has no good copy. */

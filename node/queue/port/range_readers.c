@@ -86,9 +86,10 @@ static void take_range(struct range_reader *r, const struct mail *m)
 {
     const struct backend_channel *c = r->base.channel;
     uint64_t next = m->piece.next;
-    struct blob *shorter = range_limit(m->part, &next);
+    bool opens_sub_batches = !r->what.wants_newest;
+    struct blob *shorter = range_limit(m->part, opens_sub_batches, &next);
     struct part range = shorter ? (struct part){shorter, 0, shorter->size} : m->part;
-    uint64_t bytes = range_memory(range);
+    uint64_t bytes = range_memory(range, opens_sub_batches);
     r->base.claim.has_large_bodies = has_large_bodies(r, range);
     note_stream_end(r, m->piece.stream_end);
     if (reader_admit(&r->base, bytes, range_offsets(range))) {

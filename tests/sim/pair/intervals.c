@@ -47,7 +47,6 @@ static void add_batch(struct restored *restored, const struct queue_record *stre
     struct content content;
     struct buf scratch = {0};
     log_line_open(&reader, &piece, &arrival->batch);
-    reader.decompresses = true;
     while (log_line_next(&reader, &message)) {
         log_message_read(&message, stream->name, &scratch, &content);
         add_content(restored, stream->id, &content);

@@ -208,9 +208,6 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
     /* A replay's offsets could equal the places of the queue's own messages. */
     if (q->is_log) amqp_table_find_bool(consume->arguments, "x-message-identity", &c->identify);
     c->log->replays = !q->is_log;
-    bool skips = !ch->session->link_id;
-    if (!skips) amqp_table_find_bool(consume->arguments, AMQP_LINK_SKIP_COMPRESSED, &skips);
-    c->log->reader.stops_at_compressed = !skips;
     if (reader.name.size) c->log->kept = log_place_open(ch, c, reader.name, reader.from);
     uint32_t bytes = ch->prefetch * (uint32_t)LOG_MESSAGE_BYTES;
     reader.id = c->id;
@@ -362,12 +359,9 @@ void channel_log_show(struct channel *ch)
             continue;
         }
         show(ch, c);
-        /* The link would copy its unacknowledged messages again at every attempt. */
+        /* A shovel would copy its unacknowledged messages again at every attempt. */
         if (!c->log->reader.has_stopped || c->log->unacked) continue;
-        channel_fail(ch, AMQP_PRECONDITION_FAILED,
-                     "the stream has compressed messages at offset %llu, which only a stream protocol client can read; "
-                     "to leave them out, set " AMQP_LINK_SKIP_COMPRESSED " to true in src-consumer-args",
-                     (unsigned long long)c->log->reader.offset);
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, STREAM_READER_UNREADABLE, STREAM_READER_UNREADABLE_ARG(&c->log->reader));
         return;
     }
 }

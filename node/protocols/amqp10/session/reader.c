@@ -163,9 +163,6 @@ bool amqp10_reader_open(struct amqp10_link *link, struct slice filters, struct e
     amqp10_consumer_register(link);
     position.id = link->consumer;
     amqp10_expect_reply(s, amqp10_name_slice(&link->queue_name));
-    struct amqp_value link_id;
-    r->stream.stops_at_compressed =
-        amqp_table_find(buf_slice(&s->connection->client_properties), AMQP_LINK_ID, &link_id);
     stream_reader_open(&r->stream, &s->publisher, position);
     return true;
 }
@@ -285,16 +282,14 @@ static void browse(struct amqp10_reader *r)
 }
 
 /* Waits for the shovel's outcomes, or it would copy its unsettled messages again at every attempt. */
-static void refuse_compressed(struct amqp10_reader *r)
+static void refuse_unreadable(struct amqp10_reader *r)
 {
     if (r->link->waiting) return;
     UNACKED_FOR(&r->link->session->deliveries.unacked, e, 0, UINT64_MAX) {
         if (e->owner == r->link) return;
     }
-    amqp10_link_detach(r->link, FAULT(CONDITION_PRECONDITION_FAILED,
-                                      "the stream has compressed messages at offset %llu; to leave them out, read it "
-                                      "over AMQP 0-9-1 with " AMQP_LINK_SKIP_COMPRESSED,
-                                      (unsigned long long)r->stream.offset));
+    amqp10_link_detach(r->link,
+                       FAULT(CONDITION_PRECONDITION_FAILED, STREAM_READER_UNREADABLE, STREAM_READER_UNREADABLE_ARG(&r->stream)));
 }
 
 static void serve(struct amqp10_reader *r)
@@ -308,7 +303,7 @@ static void serve(struct amqp10_reader *r)
     bool is_at_end = r->stream.browser ? queue_browser_has_ended(r->stream.browser) : !left;
     link->queue_credit.answered = !link->drain || !link->credit || is_at_end;
     amqp10_consumer_flush_flow(link);
-    if (r->stream.has_stopped) refuse_compressed(r);
+    if (r->stream.has_stopped) refuse_unreadable(r);
 }
 
 void amqp10_readers_deliver(struct amqp10_session *s)

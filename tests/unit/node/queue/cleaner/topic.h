@@ -307,7 +307,6 @@ static inline uint64_t read_all(struct topic *t, struct bench *b)
             struct log_line_reader reader;
             assert_true(line.first == offset || (offset == first && line.first < first));
             log_line_open(&reader, &piece, &line);
-            reader.decompresses = true;
             for (struct log_message m; log_line_next(&reader, &m);) {
                 if (m.offset < first) continue;
                 while (r->offset < m.offset) r++;

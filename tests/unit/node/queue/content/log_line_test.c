@@ -1,10 +1,11 @@
-/* What AMQP 0-9-1 sees of a log's line: single messages, and those of batches that are not compressed. */
+/* What AMQP 0-9-1 sees of a log's line: single messages, and those of sub-batches. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 
 #include <cmocka.h>
 
+#include "node/formats/kafka/compression.h"
 #include "node/queue/content/log_line.h"
 
 static void put_entry(struct buf *b, const char *body)
@@ -37,11 +38,11 @@ static void expect(struct log_line_reader *l, uint64_t offset, const char *body,
     buf_close(&scratch);
 }
 
-static void compressed_messages_leave_a_gap(void **state)
+static void only_unreadable_messages_leave_a_gap(void **state)
 {
     (void)state;
     struct buf data = {0}, pair = {0}, piece = {0};
-    struct run_line line = {.first = 10, .messages = 7, .entries = 4};
+    struct run_line line = {.first = 10, .messages = 15, .entries = 8};
     struct run_piece p;
     struct log_line_reader l;
     struct log_message m;
@@ -49,10 +50,16 @@ static void compressed_messages_leave_a_gap(void **state)
     put_entry(&pair, "c");
     put_entry(&data, "a");
     put_batch(&data, 0, 2, buf_slice(&pair));
+    for (enum kafka_compression format = KAFKA_GZIP; format <= KAFKA_ZSTD; format++) {
+        struct buf packed = {0};
+        kafka_compress(format, buf_slice(&pair), &packed);
+        put_batch(&data, (uint8_t)format, 2, buf_slice(&packed));
+        buf_close(&packed);
+    }
     put_batch(&data, 1, 3, slice_str("squeezed"));
     put_entry(&data, "g");
     line.size = (uint32_t)data.size;
-    buf_put_varint(&data, 3); /* the place of "g" among the entries */
+    buf_put_varint(&data, 7); /* the place of "g" among the entries */
     buf_put_counted(&data, slice_str("as sent"));
     line.extra = (uint32_t)data.size - line.size;
     buf_put_le32(&piece, 1);
@@ -64,10 +71,15 @@ static void compressed_messages_leave_a_gap(void **state)
     line = run_piece_line(&p, 0);
     log_line_open(&l, &p, &line);
     expect(&l, 10, "a", NULL);
-    expect(&l, 11, "b", NULL);
-    expect(&l, 12, "c", NULL);
-    expect(&l, 16, "g", "as sent");
+    for (uint64_t offset = 11; offset < 21; offset += 2) {
+        expect(&l, offset, "b", NULL);
+        expect(&l, offset + 1, "c", NULL);
+    }
+    assert_false(l.has_skipped);
+    expect(&l, 24, "g", "as sent");
+    assert_true(l.has_skipped);
     assert_false(log_line_next(&l, &m));
+    log_line_close(&l);
     blob_unref(blob);
     buf_close(&data);
     buf_close(&pair);
@@ -76,6 +88,6 @@ static void compressed_messages_leave_a_gap(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(compressed_messages_leave_a_gap)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(only_unreadable_messages_leave_a_gap)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
