@@ -300,7 +300,7 @@ def figures_of(value: typing.Any, path: str = "") -> dict[str, typing.Any]:
         return {path: len(value), **figures_of(dict(enumerate(value)), path)}
     if not isinstance(value, dict):
         return {path: value} if isinstance(value, (int, float)) else {}
-    return {name: figure for key, member in value.items() if key not in NOT_OF_TENANTS and not str(key).endswith("_details")
+    return {name: figure for key, member in value.items() if key not in NOT_OF_TENANTS and not str(key).endswith(("_details", "_rate"))
             for name, figure in figures_of(member, f"{path} {key}").items()}
 
 

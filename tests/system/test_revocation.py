@@ -208,7 +208,8 @@ def test_private_queues():
         private = addresses | {queue["name"] for queue in api.get("/queues")} - {"requests"}
         assert len(private) == 6, private
         for queue in private:
-            for method, fields in (("basic.consume", {}), ("basic.get", {}), ("queue.purge", {}), ("queue.bind", {"exchange": "amq.fanout"})):
+            for method, fields in (("basic.consume", {}), ("basic.get", {}), ("queue.purge", {}),
+                                   ("queue.bind", {"exchange": "amq.fanout"})):
                 with pytest.raises(amqp.ChannelClosed), kit.connected(node, **ANN) as other:
                     other.call(1, method, method + "-ok", "basic.get-empty", queue=queue, **fields)
             with pytest.raises(amqp.Closed):
