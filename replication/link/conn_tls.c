@@ -99,9 +99,10 @@ void link_conn_tls_read(struct link_conn *c)
         return;
     }
     if (kept) memcpy(plain, c->rest.data, kept);
+    bool was_up = c->state == LINK_UP;
     int code = tls_input(c->tls, bytes, plain + kept, sizeof plain - kept, &got, &err);
     if (got) take_plaintext(c, plain, kept, got);
     if (c->state == LINK_GONE) return;
     if (code) fail(c, code, &err);
-    else link_conn_flush(c);
+    else if (!was_up || tls_ciphertext(c->tls)->size) link_conn_flush(c); /* Frames wait for the end of the turn. */
 }

@@ -40,7 +40,7 @@ enum {
     LINK_READ_SIZE = 256 << 10,   /* bytes of one read */
     LINK_OWN_BLOB_MIN = 32 << 10, /* a larger frame that is not there at once is read into a blob of its own */
     LINK_REST_MAX = LINK_OWN_BLOB_MIN + LINK_FRAME_HEAD,
-    LINK_TLS_READ_SIZE = 64 << 10,   /* bytes of one read of ciphertext */
+    LINK_TLS_READ_SIZE = 256 << 10,  /* bytes of one read of ciphertext */
     LINK_TLS_WRITE_SIZE = 256 << 10, /* plaintext that is encrypted at a time */
     LINK_REFERENCE_MIN = 8 << 10,    /* a larger part is written from its blob, smaller ones are copied together */
     LINK_IOVECS_MAX = 128,           /* of one writev */
