@@ -21,6 +21,7 @@ QUEUE_REMOVALS = {
     "purged": {"purged": 8}, "duplicate": {"duplicate": 9}, "unroutable": {"unroutable": 10}, "cycle": {"cycle": 11}, "target": {}}
 # These belong to no queue, so only the cluster's totals have them.
 OTHER_REMOVALS = {"queue_deleted": 12, "forwarded": 13, "exchange_deleted": 14, "rolled_back": 1}
+AT_MOST_ONCE = {"x-dead-letter-strategy": "at-most-once"}
 STREAM_MESSAGES = 40
 
 
@@ -42,8 +43,8 @@ def remove_from_queues(connection, api):
     connection.call(1, "queue.purge", queue="purged")
     kit.declare(connection, "duplicate")
     kit.publish(connection, "duplicate", kit.numbered(10), headers={"x-producer-id": "shop", "x-producer-sequence": 1})
-    fill(connection, "unroutable", kit.numbered(10), arguments={"x-message-ttl": 1, "x-dead-letter-exchange": "amq.direct"})
-    fill(connection, "cycle", kit.numbered(11), arguments={"x-message-ttl": 1, "x-dead-letter-exchange": ""})
+    fill(connection, "unroutable", kit.numbered(10), arguments={**AT_MOST_ONCE, "x-message-ttl": 1, "x-dead-letter-exchange": "amq.direct"})
+    fill(connection, "cycle", kit.numbered(11), arguments={**AT_MOST_ONCE, "x-message-ttl": 1, "x-dead-letter-exchange": ""})
 
 
 def remove_outside_queues(connection):
