@@ -12,7 +12,7 @@ import places
 import stream_client
 from cluster_kit import level_of
 from cluster_node import Node
-from ctl_kit import DATA
+from ctl_kit import DATA, UNAVAILABLE, warrenctl
 from disk_kit import zero
 from drill_traffic import Traffic
 from http_api import Api
@@ -85,26 +85,41 @@ def test_rolling_upgrade() -> None:
 
 
 @pytest.mark.limit(600)
-def test_an_older_peer_is_refused() -> None:
-    """Both sides log the upgrade path. The node can go back, and the upgrade succeeds with all nodes stopped"""
+def test_an_older_peer_is_refused(monkeypatch, tmp_path) -> None:
+    """The tools refuse to begin, and both sides log the upgrade path. The node can go back. The upgrade succeeds with all nodes stopped"""
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     old, new = binary_of(VERSION_1_0), str(kit.binary())
     path = "upgrade all nodes to version 1.2.0 first, or upgrade with all nodes stopped"
     with places.prepared_cluster(binary=old, settings={"cluster.groups": 1}) as cluster, kit.explained(cluster):
         kit.start(cluster, *cluster.nodes)
-        first, second, _ = cluster.nodes
+        first, second, third = cluster.nodes
         with kit.connected(first) as client:
             kit.declare(client, "orders")
             kit.publish(client, "orders", [b"kept"])
+        for words in ["upgrade", "plan"], ["rolling", "--run", "false"], ["rolling", "--this-node", "--run", "false"]:
+            assert "a rolling upgrade needs level 15" in warrenctl(first, *words, expect=UNAVAILABLE)
         kit.terminate(first)
         cluster.binary = new
         first.start()
         kit.wait_for("the refusal", lambda: path in kit.read_log(first) and path in kit.read_log(second))
         assert kit.wait_for("the HTTP listener", lambda: first.get("/health/ready"))[0] == 503
 
-        for program, nodes in (old, [first]), (new, cluster.nodes):
-            kit.terminate(*nodes)
-            cluster.binary = program
-            kit.start(cluster, *nodes)
+        kit.terminate(first)
+        cluster.binary = old
+        kit.start(cluster, first)
+
+        kit.terminate(*cluster.nodes)
+        cluster.binary = new
+        first.start()
+        second.start()
+        kit.wait_for("the wait for the last member", lambda: b"older release" in first.get("/health/ready")[1])
+        kit.wait_for("a leader", lambda: first.get_json("/api/cluster/members")["leader"])
+        (secret := tmp_path / "secret").write_text("the secret of both sites of the pair")
+        own_address = f"127.0.0.1:{third.http_port}"
+        refusal = warrenctl(first, "standby", "enable", "--peer", own_address, "--secret-file", str(secret), expect=UNAVAILABLE)
+        assert "the cluster is being upgraded" in refusal
+        kit.start(cluster, third)
+        cluster.wait_ready(kit.READY_TIMEOUT, [1, 2])
         kit.wait_for("the next feature level", lambda: level_of(cluster) > LATEST_LEVEL)
         with kit.connected(first) as client:
             assert kit.get(client, "orders").body == b"kept"
@@ -172,6 +187,25 @@ def test_upgrade_of_a_pair(release: str) -> None:
         b.ctl("backup", folder)
         restored.ctl("backup", folder, code=DATA)
         assert (depth(b.first, "q"), depth(restored.first, "q")) == (4, 1)
+
+
+@pytest.mark.limit(600)
+def test_primary_waits_for_an_older_standby() -> None:
+    """An upgraded primary whose standby still runs 1.0 refuses clients and a switchover, until the standby is disabled"""
+    with prepared_site(1) as a, prepared_site(1) as b:
+        for site in a, b:
+            site.made.binary = binary_of(VERSION_1_0)
+            site.start()
+            site.wait_healthy()
+        pair(a, b)
+        publish_at(a, 1)
+        upgrade(a)
+        kit.wait_for("the reason", lambda: b"older release" in a.first.get("/health/ready")[1])
+        a.wait(role="primary")
+        a.refuses("the cluster is being upgraded", "switchover")
+        a.ctl("standby", "disable")
+        a.wait_healthy()
+        assert level_of(a.made) > LATEST_LEVEL and depth(a.first, "q") == 1
 
 
 @pytest.mark.limit(600)

@@ -15,7 +15,7 @@ from ..migrate.migrate_state import FINISH_BRIDGE, has_bridge
 from .cluster import members_of
 
 HA = pathlib.Path(__file__).resolve().parents[2]
-LAST_LEVEL_WITH_BRIDGE = 15     # the feature level of version 1.2
+LEVEL_OF_VERSION_1_2 = 15       # Rolling upgrades start from this feature level, which is also the last with the migration bridge.
 MODES = ("balance", "warren")
 WILDCARDS = ("0.0.0.0", "::", "")
 AMQP_KINDS = {"amqp": 5672, "amqp/ssl": 5671}   # listeners' protocols, and where clients expect them
@@ -153,9 +153,17 @@ def restart_order(members, leader):
     return sorted(members, key=lambda member: (member["id"] == leader, member["id"]))
 
 
-def would_end_bridge(call: Call, members: list[dict[str, typing.Any]]) -> bool:
-    """Returns True if an upgrade of these members would stop a migration bridge. A node that is upgraded already can still go back."""
-    return any(0 < member.get("level", 0) <= LAST_LEVEL_WITH_BRIDGE for member in members) and has_bridge(call)
+def upgrade_obstacles(call: Call, members: list[dict[str, typing.Any]]) -> typing.Iterator[str]:
+    """Yields why these members must not get this version one at a time. A node that is upgraded already can still go back."""
+    if not any(0 < member.get("level", 0) <= LEVEL_OF_VERSION_1_2 for member in members):
+        return
+    cluster = call.api.get("/api/cluster/members")
+    if len(cluster["members"]) > 1 and 0 < cluster["level"] < LEVEL_OF_VERSION_1_2:
+        yield (f"the cluster is at feature level {cluster['level']}, but a rolling upgrade needs level {LEVEL_OF_VERSION_1_2}. Upgrade all "
+               "nodes and any standby to 1.2.0 first, with the warrenctl of 1.2.0, or upgrade with all nodes stopped; see "
+               "docs/operate/upgrade.md")
+    if has_bridge(call):
+        yield FINISH_BRIDGE
 
 
 @command("upgrade", "plan", "Prints the steps of a rolling upgrade, and any problems that block it", "Upgrade", OWN,
@@ -163,7 +171,7 @@ def would_end_bridge(call: Call, members: list[dict[str, typing.Any]]) -> bool:
          examples=[("upgrade plan", "exits with 69 if a problem blocks the upgrade, such as a stopped node or an alarm")])
 def upgrade(call):
     members = members_of(call) or []
-    against = [*objections(call, members), *([FINISH_BRIDGE] if would_end_bridge(call, members) else [])]
+    against = [*objections(call, members), *upgrade_obstacles(call, members)]
     leader = call.api.get("/api/cluster/members").get("leader")
     order = restart_order(members, leader)
     lines = ["Before the upgrade:", "  rabbitmqctl export_definitions definitions.json",

@@ -8,9 +8,8 @@ from ..cli.formatters import Message
 from ..cli.outcome import TEMPORARY, BadUsage, Failure, TimedOut, Unreachable
 from ..client import one_node
 from ..commands import OWN, command
-from ..migrate.migrate_state import FINISH_BRIDGE
 from . import rolling_journal
-from .around import restart_order, would_end_bridge
+from .around import restart_order, upgrade_obstacles
 from .cluster import MEMBERS_UNKNOWN
 from .rolling_journal import Journal
 from .rolling_node import Member, Turn, check_downtime, is_following, members_after_election, own_facts, say, variables_of
@@ -115,8 +114,8 @@ def restart(call: Call, members: list[Member], journal: Journal) -> Message:
     finished = [member for member in members if member["id"] in journal.done]
     waiting = [member for member in members if member not in finished]
     waiting.sort(key=lambda member: int(member["id"]) != journal.current)
-    if would_end_bridge(call, waiting):
-        raise Failure(FINISH_BRIDGE)
+    if obstacles := list(upgrade_obstacles(call, waiting)):
+        raise Failure("\n".join(obstacles))
     for member in waiting:
         if member["running"]:
             check_downtime(calls[member["id"]], member)
