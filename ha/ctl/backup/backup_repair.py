@@ -6,7 +6,6 @@ import pathlib
 from ..cli.call import Call
 from ..cli.outcome import DATA, Failure
 from ..client.api import path_of
-from ..topology.definitions import LINK_COMPONENTS, STARTS_LINKS
 from . import backup_gaps, backup_verify
 
 
@@ -23,9 +22,3 @@ def repair(call: Call, folder: pathlib.Path, target: pathlib.Path) -> backup_gap
         if failure.code == DATA:
             failure.text = f"the backup cannot be repaired, and the cluster was not changed: {failure.text}"
         raise
-
-
-def write_links_file(folder: pathlib.Path, cut: str) -> None:
-    """An import of this file starts the links of a partial restore."""
-    if any(entry["component"] in LINK_COMPONENTS for entry in backup_verify.definitions(folder)["parameters"]):
-        pathlib.Path(f"restore-{cut}.links.json").write_text(json.dumps({STARTS_LINKS: True}) + "\n", encoding="ascii")

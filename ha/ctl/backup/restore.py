@@ -165,8 +165,6 @@ def restore_repaired(call: Call, folder: pathlib.Path, index: Index) -> Report:
         assert valid_index
         replaced = restore_target.Replaced(call, repaired)
         notes = send(call, repaired, valid_index)
-        with contextlib.suppress(OSError):      # The report names the command that starts the links without this file.
-            backup_repair.write_links_file(repaired, index["cut"])
     call.api.connection.close()     # The node may have closed it meanwhile.
     restored = f"Restored the definitions and {plural(count, 'message')} from the backup of {backup_folder.time_of(index)}."
     lacks = ["The restore is PARTIAL.", *backup_gaps.lost_lines(gaps), *backup_gaps.damage_lines(gaps)] if gaps else []

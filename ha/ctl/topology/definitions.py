@@ -19,7 +19,6 @@ FORMATS = ("json", "erlang")
 PART_SIZE = 500                 # entries of one request, when a document is sent in parts
 IMPORT_TIMEOUT = 300.0
 REST_DONE = "The rest of the file was brought in."     # the node's last line when it has left out what Warren does not have
-STARTS_LINKS = "start_restored_links"   # the only key of the file that `restore --skip-damaged` leaves
 # Without its queues and bindings, a shovel or a dead-letter policy would discard the messages of existing queues.
 HELD_BACK = "not imported, because its queues, exchanges or bindings may be missing"
 # What has to be there before what comes after it.
@@ -118,10 +117,6 @@ def read_document(call):
                    ("import_definitions < definitions.json", "read the definitions from standard input")])
 def import_definitions(call):
     document, absent = read_document(call), []
-    if document == {STARTS_LINKS: True} and not call.option("dry-run"):
-        if call.api.get("/api/restore").get("links_held"):
-            call.api.post("/api/restore/resume", {"links": True})
-        return Message("Definitions were imported", "message")
     own = take_own_user(call, document)
     if call.option("dry-run") or (total_of(document) > PART_SIZE and not call.option("skip-refused")):
         absent = check_whole(call, document)     # a document in one request is checked by the node before the first entry
