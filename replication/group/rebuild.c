@@ -159,8 +159,8 @@ void rebuild_serve(struct group *g, uint8_t from, struct reader *r)
     uint64_t sender_term = reader_varint(r);
     uint64_t committed_index = reader_varint(r);
     uint64_t committed_term = reader_varint(r);
-    uint64_t checkpoint_index = reader_left(r) ? reader_varint(r) : 0; /* Version 1.0 does not send it. */
-    uint64_t checkpoint_term = checkpoint_index ? reader_varint(r) : 0;
+    uint64_t checkpoint_index = reader_varint(r);
+    uint64_t checkpoint_term = reader_varint(r);
     if (r->failed || g->params.rebuilds || !is_member(g, from)) return;
     uint64_t term = core_term(g->core);
     if (forced_term_replaces(sender_term, term) || forced_term_replaces(term, sender_term)) return;

@@ -73,7 +73,6 @@ static void on_read(void *arg, const struct err *err)
     answer(s, err ? 0 : count_that_fits(s));
 }
 
-/* A request of version 1.0 has no checksums. */
 static void search_unknown_items(struct service *s, struct reader *r)
 {
     for (size_t i = 0; i < s->count; i++) {

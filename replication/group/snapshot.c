@@ -4,7 +4,7 @@
  *
  *     u8 version (1) | u8 type | varint transfer | ...
  *     OFFER  varint index, varint term, varint manifest size  leader -> follower
- *            u8 flags, [counted ancestry], [varint index, varint term] of some committed entries, which version 1.0 ignores
+ *            u8 flags, [counted ancestry], [varint index, varint term] of some committed entries
  *     READ   varint segment, varint offset, varint size  follower -> leader; segment 0 is the manifest
  *     DATA   the same, then the bytes                    leader -> follower
  *     GONE                                             leader -> follower: this transfer is not known
@@ -12,10 +12,10 @@
  *                                                      segment arrived damaged
  *     BARRIER                                          follower -> leader: it needs an entry to trim its log; transfer 0
  *
- * Repairs use the same envelope. A version that does not know these types logs and ignores them.
+ * Repairs use the same envelope.
  *
  *     FETCH  varint count, then u8 kind, varint owner, varint number for each item
- *            [location, le64 checksum, u8 1 if its name shifts] for each item, which version 1.0 ignores
+ *            location, le64 checksum, u8 1 if its name shifts, for each item
  *     COPIES varint applied index, varint count, then u8 state, varint size for each item; then all their bytes
  *     MAY_I_REBUILD, REBUILD_PERMIT                    follower -> leader, and back; transfer 0
  *     REBUILD varint least index                       stand-in -> any replica: it asks for an OFFER; transfer 0 */

@@ -83,7 +83,7 @@ static void say_have_it(struct group *g, uint8_t from, uint64_t id, uint64_t ind
 void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r)
 {
     uint64_t index = reader_varint(r), term = reader_varint(r), size = reader_varint(r);
-    uint8_t flags = reader_left(r) ? reader_u8(r) : 0;
+    uint8_t flags = reader_u8(r);
     struct slice ancestry = flags & OFFER_HAS_ANCESTRY ? reader_counted(r) : (struct slice){0};
     struct incoming *in = &installs(g)->in;
     bool current = from == core_leader(g->core) && core_state(g->core) == CORE_FOLLOWER && !core_installing(g->core);

@@ -9,8 +9,6 @@
 
 #include "replication/link/hello.h"
 
-enum { LINK_LEVEL_OF_TWO_PROOFS = 15 /* Version 1.2 sends both proofs only to a listener that states this level. */ };
-
 /* One side of a handshake, after both hellos. */
 struct link_handshake {
     struct slice secret, old_secret; /* The old one is empty outside a rotation. */

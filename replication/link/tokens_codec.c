@@ -51,7 +51,7 @@ void tokens_encode(const struct tokens *t, struct buf *bytes)
     uint8_t flags = (t->has_resumed ? HAS_RESUMED : 0) | (t->phase == CLUSTER_ROLLED_BACK ? IS_ROLLED_BACK : 0);
     size_t redundant_size = sizeof t->redundant;
     while (redundant_size && !t->redundant[redundant_size - 1]) redundant_size--;
-    if (flags || redundant_size) { /* Version 1.0 ignores these fields. */
+    if (flags || redundant_size) {
         buf_put_u8(bytes, flags);
         buf_put_counted(bytes, slice_of(t->redundant, redundant_size));
     }

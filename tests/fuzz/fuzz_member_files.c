@@ -13,7 +13,7 @@ static void check_roster(struct slice text)
     static struct roster again;
     struct buf written = {0};
     if (!roster_parse(text, &found)) return;
-    roster_format(&found, false, &written);
+    roster_format(&found, &written);
     CHECK(!memchr(written.data, '#', written.size)); /* checked_file_write() would abort. */
     CHECK(roster_parse(buf_slice(&written), &again));
     CHECK(found.cluster == again.cluster);

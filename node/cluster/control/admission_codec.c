@@ -3,7 +3,7 @@
 #include "base/reader.h"
 #include "node/cluster/control/admission.h"
 
-enum { VERSION = 1, VERSION_OF_WITNESS = 2 /* of a request, so that older versions do not admit a witness */ };
+enum { VERSION = 1, VERSION_OF_WITNESS = 2 /* of a request */ };
 enum { FLAG_COMMITS = 1, FLAG_LISTED = 2, FLAG_HAS_RUN = 4, FLAG_STRAY = 64, FLAG_FOUNDERS = 0x80 };
 
 static void read_data_id(struct reader *r, uint8_t data_id[static MEMBER_DATA_ID_SIZE])
@@ -75,7 +75,7 @@ void admission_reply_encode(const struct admission_reply *reply, struct buf *byt
 {
     struct buf roster = {0};
     CHECK(reply->floor_count <= ADMISSION_GROUPS_MAX);
-    roster_format(&reply->roster, false, &roster);
+    roster_format(&reply->roster, &roster);
     buf_put_u8(bytes, VERSION);
     buf_put_u8(bytes, reply->verdict);
     buf_put_u8(bytes, reply->sender);

@@ -66,18 +66,18 @@ bool roster_update(struct roster *roster, const struct topology *t, bool is_curr
     return changed;
 }
 
-void roster_format(const struct roster *roster, bool for_level_6, struct buf *text)
+void roster_format(const struct roster *roster, struct buf *text)
 {
-    if (!for_level_6 && roster->cluster) buf_printf(text, "cluster = %llu\n", (unsigned long long)roster->cluster);
-    if (!for_level_6 && roster->level) buf_printf(text, "level = %u\n", roster->level);
+    if (roster->cluster) buf_printf(text, "cluster = %llu\n", (unsigned long long)roster->cluster);
+    if (roster->level) buf_printf(text, "level = %u\n", roster->level);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         const struct roster_entry *entry = &roster->of[node];
-        if (!entry->known || (for_level_6 && !roster_has_data_id(entry))) continue;
+        if (!entry->known) continue;
         buf_printf(text, "%u = ", node);
         for (size_t i = 0; i < MEMBER_DATA_ID_SIZE; i++) buf_printf(text, "%02x", entry->data_id[i]);
-        if (!for_level_6) buf_printf(text, " %u %s", entry->generation, entry->removed ? "removed" : "member");
-        if (!for_level_6 && entry->has_moved) buf_printf(text, " %c%s", MOVED_PREFIX, entry->address);
-        else if (!for_level_6 && *entry->address) buf_printf(text, " %s", entry->address);
+        buf_printf(text, " %u %s", entry->generation, entry->removed ? "removed" : "member");
+        if (entry->has_moved) buf_printf(text, " %c%s", MOVED_PREFIX, entry->address);
+        else if (*entry->address) buf_printf(text, " %s", entry->address);
         buf_put_u8(text, '\n');
     }
     buf_put_u8(text, '\n');

@@ -37,10 +37,11 @@ void roster_mark_moved(struct roster_entry *entry);
 
 bool roster_has_data_id(const struct roster_entry *entry);
 
-/* Appends the text of the file. With `for_level_6`, it has only the data IDs, as older versions expect. */
-void roster_format(const struct roster *roster, bool for_level_6, struct buf *text);
+/* Appends the text of the file. */
+void roster_format(const struct roster *roster, struct buf *text);
 
-/* Reads either form. Returns false, with `roster` empty, if the text is malformed. */
+/* Also reads the lines of old files, which end after the data ID. Returns false, with `roster` empty, if the text
+ * is malformed. */
 bool roster_parse(struct slice text, struct roster *roster);
 
 #endif

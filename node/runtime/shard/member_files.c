@@ -61,7 +61,7 @@ int member_files_write_roster(const struct node_settings *s, const struct roster
     struct roster *others = mem_alloc(sizeof *others);
     *others = *roster;
     others->of[s->node].known = false;
-    roster_format(others, !roster->cluster, &text);
+    roster_format(others, &text);
     mem_free(others);
     return write_text(s, "members", &text, err);
 }

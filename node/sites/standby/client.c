@@ -130,7 +130,9 @@ static void take_result(struct call *c, struct part body)
     struct slice refusal = reader_counted(&r);
     struct site_base base;
     struct err err;
-    if (c->based && !refusal.size) site_base_decode(&base, &r);
+    bool has_base = c->based && !refusal.size;
+    if (has_base) site_base_decode(&base, &r);
+    bool lacks_previous = has_base && reader_u8(&r);
     if (r.failed) return;
     if (refusal.size) {
         err_set(&err, ERR_REFUSED, "%.*s", (int)refusal.size, (const char *)refusal.data);
@@ -138,7 +140,7 @@ static void take_result(struct call *c, struct part body)
         return;
     }
     list_remove(&c->link);
-    if (c->based) c->based(c->arg, &base, reader_left(&r) && reader_u8(&r), NULL);
+    if (c->based) c->based(c->arg, &base, lacks_previous, NULL);
     else c->done(c->arg, NULL);
     call_free(c);
 }

@@ -142,7 +142,7 @@ void cut_receive(struct coordinator *c, const struct message *m)
     struct cut *cut = &c->cut;
     struct reader r = reader_of(part_slice(m->body));
     uint8_t answer = reader_u8(&r);
-    uint64_t marker_cut = reader_le64(&r), wall_ms = reader_left(&r) ? reader_le64(&r) : 0;
+    uint64_t marker_cut = reader_le64(&r), wall_ms = reader_le64(&r);
     if (r.failed || cut->stage != CUT_PAUSES_GROUPS || m->token != cut->round || c->groups[m->group].has_paused) return;
     c->groups[m->group].has_paused = true;
     cut->answers |= answer;

@@ -56,7 +56,7 @@ void view_receive(struct standby *s, const struct message *m)
     v.problem = reader_u8(&r);
     v.copied_bytes = reader_varint(&r);
     v.copy_bytes = reader_varint(&r);
-    uint64_t peer_wall_ms = reader_left(&r) ? reader_varint(&r) : 0;
+    uint64_t peer_wall_ms = reader_varint(&r);
     if (r.failed || asked_ms > now_of(s) || v.problem >= STANDBY_PROBLEMS) return;
     if (v.key != s->view.key || s->coordinator) return;
     s->view = v;

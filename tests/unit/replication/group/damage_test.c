@@ -160,6 +160,8 @@ static bool gets_offer(struct bench *b, uint64_t sender_term, uint64_t index, ui
     buf_put_varint(&request, sender_term);
     buf_put_varint(&request, index);
     buf_put_varint(&request, term);
+    buf_put_varint(&request, 0); /* It has no checkpoint. */
+    buf_put_varint(&request, 0);
     b->transfer_type = 0;
     for (int i = 0; i < 10 && !b->transfer_type; i++) {
         receive(b, 2, GROUP_MESSAGE_TRANSFER, request.data, request.size);

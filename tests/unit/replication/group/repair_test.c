@@ -133,7 +133,7 @@ static void no_damage_is_reported_while_a_snapshot_arrives(void **state)
     uint8_t term = (uint8_t)(status(b).term + 1);
     say(b, CURRENT_PEER, (struct core_message){.type = CORE_APPEND_ENTRIES, .term = term});
     assert_int_equal(own_answer(b), COPY_DAMAGED);
-    receive(b, CURRENT_PEER, TRANSFER_OFFER, (const uint8_t[]){100, term, 100}, 3);
+    receive(b, CURRENT_PEER, TRANSFER_OFFER, (const uint8_t[]){100, term, 100, 0}, 4);
     assert_int_equal(own_answer(b), COPY_ABSENT);
 }
 
