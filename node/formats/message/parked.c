@@ -3,8 +3,6 @@
 #include "base/check.h"
 #include "base/split.h"
 
-#define PREFIX "x-parked-"
-
 const char *parked_reason_name(enum parked_reason reason)
 {
     static const char *const names[PARKED_REASONS] = {[PARKED_UNROUTABLE] = "unroutable",
@@ -24,14 +22,14 @@ static struct slice text_of(struct slice headers, const char *key)
 
 struct parked_headers parked_headers_read(struct slice headers)
 {
-    return (struct parked_headers){text_of(headers, PREFIX "reason"), text_of(headers, PREFIX "origin"),
-                                   text_of(headers, PREFIX "destination"), text_of(headers, PREFIX "resume")};
+    return (struct parked_headers){text_of(headers, "x-parked-reason"), text_of(headers, "x-parked-origin"),
+                                   text_of(headers, "x-parked-destination"), text_of(headers, "x-parked-resume")};
 }
 
 static bool is_replaced(struct slice key)
 {
-    return slice_is(key, PREFIX "reason") || slice_is(key, PREFIX "origin") || slice_is(key, PREFIX "destination") ||
-           slice_is(key, PREFIX "resume");
+    return slice_is(key, "x-parked-reason") || slice_is(key, "x-parked-origin") || slice_is(key, "x-parked-destination") ||
+           slice_is(key, "x-parked-resume");
 }
 
 void parked_headers_replace(struct buf *table, struct slice headers, const struct parked_headers *parked)
@@ -39,10 +37,10 @@ void parked_headers_replace(struct buf *table, struct slice headers, const struc
     struct slice key;
     struct amqp_value value;
     for (struct reader r = reader_of(headers); amqp_table_next(&r, &key, &value);)
-        if (parked ? !is_replaced(key) : !split_begins(key, PREFIX)) amqp_table_put_value(table, key, &value);
+        if (parked ? !is_replaced(key) : !split_begins(key, "x-parked-")) amqp_table_put_value(table, key, &value);
     if (!parked) return;
-    amqp_table_put_string(table, PREFIX "reason", parked->reason);
-    amqp_table_put_string(table, PREFIX "origin", parked->origin);
-    amqp_table_put_string(table, PREFIX "destination", parked->destination);
-    amqp_table_put_string(table, PREFIX "resume", parked->resume);
+    amqp_table_put_string(table, "x-parked-reason", parked->reason);
+    amqp_table_put_string(table, "x-parked-origin", parked->origin);
+    amqp_table_put_string(table, "x-parked-destination", parked->destination);
+    amqp_table_put_string(table, "x-parked-resume", parked->resume);
 }
