@@ -59,6 +59,15 @@ def test_annotated_dead_letters():
 def test_annotated_returns(step):
     """A consumer with more annotations than the node has memory for is told so, and its messages stay in their queues"""
     count, queues, refusals = 8000, ["a", "b", "c", "d"], []
+
+    def is_refused(receiver):
+        try:
+            receiver.poll(0.05)
+        except amqp.Closed as refusal:
+            refusals.append(str(refusal))
+            return True
+        return False
+
     with kit.cluster(1, settings=SMALL_NODE) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
         node = cluster.nodes[0]
         later = codec.Encoded(struct.pack(">BQ", 0x83, int(time.time() + 3600) * 1000))
@@ -72,12 +81,9 @@ def test_annotated_returns(step):
             with contextlib.closing(Receiver(node.host, node.amqp_port, queue_address(queue))) as receiver:
                 receiver.grant(count)
                 kit.wait_for("deliveries", lambda: receiver.poll(0.05) or len(receiver.messages) == count, interval=0)
-                try:
-                    for first in range(0, count, step):
-                        receiver.write(codec.frame(codec.DISPOSITION, [True, first, first + step - 1, True, outcome]))
-                    kit.wait_for("the returns", lambda: receiver.poll(0.05) or kit.queue_facts(node, queue).get("messages_delayed") == count)
-                except amqp.Closed as refusal:
-                    refusals.append(str(refusal))
+                for first in range(0, count, step):
+                    receiver.write(codec.frame(codec.DISPOSITION, [True, first, first + step - 1, True, outcome]))
+                kit.wait_for("the returns", lambda: is_refused(receiver) or kit.queue_facts(node, queue).get("messages_delayed") == count)
         assert refusals and all("no memory for" in one and "annotations" in one for one in refusals), refusals
         kit.wait_for("the messages", lambda: [kit.queue_facts(node, queue).get("messages") for queue in queues] == [count] * len(queues))
         assert "alarm set" not in kit.read_log(node)

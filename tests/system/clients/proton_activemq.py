@@ -336,7 +336,8 @@ def case_exclusive_consumers(c: Any) -> None:
 
 def case_subscription_of_stomp(c: Any) -> None:
     client = jms_client("app")
-    equal(bodies(drain(client, client.create_receiver("sport", name="all/mine", credit=0, options=[TOPIC, DurableSubscription()]))), [b"for JMS"])
+    receiver = client.create_receiver("sport", name="all/mine", credit=0, options=[TOPIC, DurableSubscription()])
+    equal(bodies(drain(client, receiver)), [b"for JMS"])
 
 
 def case_permissions(c: Any) -> None:
