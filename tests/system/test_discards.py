@@ -178,7 +178,7 @@ def test_the_page_shows_discards():
     require_browser()
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
         node = cluster.nodes[0]
-        fill(connection, "orders", kit.numbered(10), arguments={"x-dead-letter-exchange": "amq.direct"})
+        fill(connection, "orders", kit.numbered(10), arguments={**AT_MOST_ONCE, "x-dead-letter-exchange": "amq.direct"})
         kit.publish(connection, "orders", kit.numbered(3), headers={"x-producer-id": "shop", "x-producer-sequence": 1})
         reject(connection, "orders", 3)
         kit.consume(connection, "orders", 4, prefetch=8)

@@ -3,11 +3,13 @@
 import collections
 import json
 import re
+import subprocess
 
 import kit
 from auth_kit import PERMISSIONS, add_user
 from ctl_kit import Ctl
 from http_api import Api
+from program_kit import require_browser
 
 SMALL = {"cluster.groups": 2}
 TO_DLX = {"x-dead-letter-exchange": "dlx"}
@@ -158,3 +160,19 @@ def test_only_the_source_waits_at_the_bound():
         kit.wait_for("the source continues", lambda: kit.get(connection, "orders", no_ack=False))
         kit.wait_for("the rest is parked", lambda: length(node, "orders", "messages_dlx") == 0)
         assert discarded(node) == {"queue_deleted": 10}
+
+
+def test_the_page_sends_them_on():
+    """One button sends all messages of a parking queue on"""
+    require_browser()
+    with kit.cluster(nodes=1, settings=SMALL) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node = cluster.nodes[0]
+        connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", durable=True,
+                        arguments={"x-delayed-type": "fanout"})
+        kit.publish(connection, "", kit.numbered(3), "later", headers={"x-delay": 1})
+        parked(node, "amq.dlq-exchange.later", 3)
+        bind(connection, "reminders", "later")
+        command = ["/usr/bin/python3", kit.HERE / "clients" / "page_parking.py", f"http://127.0.0.1:{node.http_port}"]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr[-4000:]
+        assert sorted(kit.bodies_of(kit.consume(connection, "reminders", 3))) == kit.numbered(3)
