@@ -188,7 +188,7 @@ def test_shovels_that_pull():
         for number in range(count):
             Api(node).put(f"/parameters/shovel/%2F/s{number}", {"value": {
                 "src-uri": f"amqp://127.0.0.1:{source.amqp_port}", "src-queue": f"jobs{number}", "src-prefetch-count": 1000,
-                "dest-uri": "amqp://", "dest-exchange": "amq.fanout"}})
+                "dest-uri": "amqp://", "dest-exchange": "amq.fanout", "dest-discard-unroutable": True}})
         kit.wait_for("all is moved", lambda: not any(queue["messages"] for queue in source.get_json("/api/queues")))
         # The kernel chooses the size of each step, so the last one can pass the share.
         sizes = sorted(kernel_mebibytes(source, "rb", "dport"))

@@ -92,7 +92,7 @@ def holdings(pair: Pair, queues: dict[Key, Item]) -> list[str]:
 
 
 def _trouble_of(status: Item) -> str | None:
-    if status.get("undeliverable") or status.get("pending"):
+    if status.get("undeliverable") or status.get("parked") or status.get("pending"):
         return migrate_link.trouble_of(status) or f"its shovel holds {status['pending']} messages"
     return None
 

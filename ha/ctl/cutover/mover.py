@@ -109,7 +109,7 @@ class Mover:
         self.left.update(counts(self.source, keys, consumed=running))
 
     def _has_ended(self, key: Key, status: Item) -> bool:
-        if status.get("undeliverable"):
+        if status.get("undeliverable") or status.get("parked"):
             shovels.stop(self.pair, MOVE)
             raise Stopped(f"queue {named(key)} has a message that the other broker refuses: {status.get('undeliverable_reason')}")
         if status.get("state") == "terminated":

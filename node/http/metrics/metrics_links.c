@@ -152,7 +152,7 @@ bool scrape_links(struct scrape *s, struct exposition *e)
             {"link_lag_messages", "lag_messages",
              "Messages at a link's source or in transit"},
             {"link_undeliverable_messages", "undeliverable",
-             "Messages that stay at a link's source because the destination rejects them"},
+             "Messages that stay at a link's source because the destination rejects or cannot route them"},
             {"downstream_up", NULL,
              "1 while a downstream cluster's federation link is consuming from this cluster, otherwise 0"},
             {"downstream_messages", "messages",

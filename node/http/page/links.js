@@ -12,6 +12,7 @@ const notes = link => [
     link.undeliverable
         ? h("div", {className: "warn"}, `${count(link.undeliverable)} undeliverable; latest reason: ${link.undeliverable_reason}`)
         : "",
+    link.parked ? h("div", {className: "quiet"}, `${count(link.parked)} parked at the source since the link started`) : "",
 ];
 
 const LAG = [
