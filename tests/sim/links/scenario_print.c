@@ -56,6 +56,7 @@ static void print_edge(const struct scenario *s, unsigned edge, FILE *out)
     if (r->kind == EDGE_BINDING) fprintf(out, "binding");
     else fprintf(out, "%s link%u in %c", r->kind == EDGE_SHOVEL ? "shovel" : "federation", edge, site_letter(r->site));
     if (r->key != NONE) fprintf(out, " key=%s", key_name(r->key));
+    print_flag(out, "routed-by-key", r->kind == EDGE_SHOVEL && (to->kind == PLACE_DIRECT || to->kind == PLACE_TOPIC));
     print_flag(out, "on-publish", r->ack_mode == ACK_ON_PUBLISH);
     print_flag(out, "no-ack", r->ack_mode == ACK_NEVER);
     print_number(out, "prefetch", r->prefetch);
