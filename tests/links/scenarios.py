@@ -292,6 +292,14 @@ def held_between_rabbitmq_queues():
         there.put("/exchanges/%2F/later", {"type": "fanout", "arguments": {"alternate-exchange": "amq.fanout"}})
         kit.wait_for("refusals", lambda: status("limited").get("state") == "running" and status("limited")["pending"] == 90)
         comparing.equal(sorted(arrived("full", 100)), sorted(bodies[:100]), "the messages with a delivery limit")
+
+        for queue in "unrouted", "late":
+            kit.declare(connection, queue)
+        kit.publish(connection, "unrouted", bodies[:50], headers={"kind": "late"})
+        start("unrouted", **{"dest-exchange": "amq.direct"})
+        kit.wait_for("messages without a route", lambda: status("unrouted").get("undeliverable") == 50)
+        connection.call(1, "queue.bind", queue="late", exchange="amq.direct", routing_key="unrouted")
+        comparing.equal(sorted(arrived("late", 50)), sorted(bodies[:50]), "the messages whose route came late")
         cable.close()
 
 

@@ -28,7 +28,7 @@ UNDOCUMENTED = {
     "x-bound-from", "x-downstream-id", "x-downstream-name", "x-downstream-vhost", "x-internal-purpose",    # set by federation links
     "x-warren-exchange", "x-warren-properties", "x-warren-routing-key",     # never leave the node (node/formats/message/origin.h)
     "x-owner", "x-warren-replays", "x-warren-last-batch", "x-warren-stream-end",    # set by Warren for its own shovels and federation links
-    "x-warren-offset",
+    "x-warren-offset", "x-warren-park", "x-warren-unroutable",
     "x-event", "x-jms-topic", "x-lvc", "x-riak", "x-rtopic", "x-script",    # exchange types that an import skips
 }
 

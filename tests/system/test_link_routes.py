@@ -97,7 +97,8 @@ def test_parking(node: Node):
             fill(there, queue, bodies, arguments={"x-dead-letter-exchange": "amq.fanout"})
         fill(there, "large", [b"too large"])
         set_shovel(api, "in", **TO_TOPIC, **FROM_AMQP10)
-        set_shovel(api, "plain", **TO_TOPIC, src_queue="plain", src_prefetch_count=4, dest_uri=f"amqp://guest:guest@{node.host}:{node.amqp_port}/far")
+        remote = f"amqp://guest:guest@{node.host}:{node.amqp_port}/far"
+        set_shovel(api, "plain", **TO_TOPIC, src_queue="plain", src_prefetch_count=4, dest_uri=remote)
         set_shovel(api, "large", src_queue="large", dest_queue="small")
         for queue, count, reason in ("in", 20, "unroutable"), ("plain", 20, "unroutable"), ("large", 1, "rejected"):
             kit.wait_for("parked messages", lambda: shovel(api, queue).get("parked") == count, 60)

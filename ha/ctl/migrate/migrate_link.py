@@ -25,8 +25,8 @@ def trouble_of(status: Item | None) -> str | None:
     """Returns why a shovel cannot move all messages at present, or None."""
     if status is None or status["state"] != "running":
         return f"its shovel is not running: {(status or {}).get('reason') or 'it is starting'}"
-    if status.get("undeliverable"):
-        return f"{status['undeliverable']} messages are undeliverable: {status.get('undeliverable_reason')}"
+    if count := status.get("undeliverable", 0) + status.get("parked", 0):
+        return f"{count} messages are undeliverable: {status.get('undeliverable_reason')}"
     return "the target is full or blocks publishers" if status.get("blocked_status") == "flow" else None
 
 
