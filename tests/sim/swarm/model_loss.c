@@ -102,7 +102,7 @@ static bool stays_parked(const struct search *s, unsigned sources, uint64_t from
 static bool may_be_deleted_with_exchange(const struct search *s, enum exchange_kind exchange, uint64_t from_ms)
 {
     FOR_EVENTS(e, s->h, EVENT_EXCHANGE_MISSING, s->vhost, from_ms, NEVER)
-        if (exchange == X_DELAYED && e->object == exchange) return true;
+        if (e->object == exchange) return true;
     return false;
 }
 
