@@ -95,7 +95,7 @@ uint8_t forward_route_of_lane(const struct host *h, uint64_t target, uint32_t gr
         route->window.size = reader_varint(&r);
         route->window.ttl_ms = reader_varint(&r);
     }
-    return reader_left(&r) ? reader_u8(&r) : FORWARD_DETAIL_NONE;
+    return reader_left(&r) ? reader_u8(&r) & ~FORWARD_DETAIL_REFUSED : FORWARD_DETAIL_NONE;
 }
 
 /* --- decisions --- */

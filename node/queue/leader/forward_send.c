@@ -21,6 +21,7 @@
 #include "node/queue/port/reach.h"
 #include "node/queue/port/unacked_budget.h"
 #include "router/members.h"
+#include "router/parking.h"
 
 enum {
     BACKOFF_MIN_MS = 10, /* after a refusal; doubles while the target takes nothing */
@@ -180,6 +181,14 @@ static void propose_forwarded(struct host *h, const struct sending_lane *lane, b
     command_forwarded_encode(host_system_writer(h), &(struct command_forwarded){lane->target, lane->taken, deleted});
 }
 
+static void report_full_parking_queue(struct host *h, const struct sending_lane *lane)
+{
+    const struct topology *t = h->broker->params.topology;
+    const struct queue_record *target = topology_queue_by_id(t, lane->target);
+    if (!target || !parking_is_queue(target->name) || topology_level(t) < LEVEL_OF_VERSION_1_3) return;
+    command_forwarded_encode(host_system_writer(h), &(struct command_forwarded){lane->target, lane->taken, .refused = true});
+}
+
 /* Has the next messages of a deleted target routed again. Unrouted messages cannot be spilled, so they must not leave
  * their lanes faster than they are routed. */
 static void reroute(struct host *h, struct sending_lane *lane)
@@ -270,6 +279,7 @@ void forward_send_replied(struct host *h, const struct effect *e)
         lane->batch_max = 2 * lane->batch_max < forward_window(h) ? 2 * lane->batch_max : forward_window(h);
         make_due(h, lane);
     } else {
+        if (e->code == FORWARD_REFUSED) report_full_parking_queue(h, lane);
         make_wait(h, lane, progress);
     }
 }

@@ -96,12 +96,14 @@ bool forward_control_next(struct reader *r, struct command *command)
     return read_command(r, COMMAND_TRANSACTION, command);
 }
 
+enum { FORWARDED_REFUSED = 2 };
+
 void command_forwarded_encode(struct chunk_writer *w, const struct command_forwarded *c)
 {
     chunk_writer_begin_command(w, 0, COMMAND_FORWARDED, 17);
     buf_put_le64(&w->bytes, c->target);
     buf_put_le64(&w->bytes, c->number);
-    buf_put_u8(&w->bytes, c->deleted);
+    buf_put_u8(&w->bytes, c->refused ? FORWARDED_REFUSED : c->deleted);
 }
 
 bool command_forwarded_decode(struct slice payload, struct command_forwarded *c)
@@ -109,7 +111,9 @@ bool command_forwarded_decode(struct slice payload, struct command_forwarded *c)
     struct reader r = reader_of(payload);
     c->target = reader_le64(&r);
     c->number = reader_le64(&r);
-    c->deleted = reader_u8(&r);
+    uint8_t state = reader_u8(&r);
+    c->refused = state == FORWARDED_REFUSED;
+    c->deleted = state && !c->refused;
     return !r.failed && !reader_left(&r);
 }
 

@@ -29,12 +29,13 @@ struct command_route {
     struct slice destinations; /* VERDICT_SEND: at least one */
 };
 
-/* The last byte of the details of a queue. The last two need feature level 16, and are the only byte. */
+/* The last byte of the details of a queue. The last three need feature level 16, and are the only byte. */
 enum forward_detail {
     FORWARD_DETAIL_NONE,
     FORWARD_DETAIL_WAITS,      /* The message was routed as an at-least-once dead letter. */
     FORWARD_DETAIL_RETURNED,   /* It could not be sent on, and returns to its parking queue unchanged. */
-    FORWARD_DETAIL_PARKED = 16 /* Plus an enum parked_reason. The target is the parking queue of its source. */
+    FORWARD_DETAIL_PARKED = 16, /* Plus an enum parked_reason. The target is the parking queue of its source. */
+    FORWARD_DETAIL_REFUSED = 128 /* The machine adds this to the previous one if that queue was full. */
 };
 
 struct forward_destination {
@@ -82,6 +83,7 @@ struct command_forwarded {
     uint64_t target;
     uint64_t number; /* the target has taken every message of the lane up to this one */
     bool deleted;    /* the target queue is deleted and will take no more */
+    bool refused;    /* the target is a parking queue, and had no space for the next message; from level 16 on */
 };
 
 void command_forwarded_encode(struct chunk_writer *w, const struct command_forwarded *c);

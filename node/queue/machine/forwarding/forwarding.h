@@ -82,7 +82,7 @@ struct slice pending_list_targets(const struct queue_machine *m, const struct pe
 enum { FORWARD_LONG_LANE = 16384 /* messages; replicated behaviour */ };
 /* Returns whether at least so many routed messages wait for the target. */
 bool forwarding_lane_is_long(const struct queue_machine *m, uint64_t target);
-/* Returns the number of routed messages that wait for the parking queue of the queue `source`. It walks all lanes. */
+/* Returns the number of routed messages that wait for space in the parking queue of `source`. It walks all lanes. */
 uint64_t forwarding_parking_backlog(const struct queue_machine *m, uint64_t source);
 /* Returns the number of pending messages that have left a queue of this group. */
 uint64_t forwarding_from_queues(const struct queue_machine *m);

@@ -166,8 +166,8 @@ uint64_t forwarding_parking_backlog(const struct queue_machine *m, uint64_t sour
     LIST_FOR(&m->forwarding->outbox.lane_order, link) {
         const struct lane *lane = LIST_ITEM(link, struct lane, link);
         const struct lane_item *head = lane_item_at(lane, lane->head);
-        bool is_parked = head->details.size == 1 && head->details.data[0] >= FORWARD_DETAIL_PARKED;
-        if (is_parked && head->record->source == source) return lane->end - lane->head + lane->spilled;
+        bool is_refused = head->details.size == 1 && (head->details.data[0] & FORWARD_DETAIL_REFUSED);
+        if (is_refused && head->record->source == source) return lane->end - lane->head + lane->spilled;
     }
     return 0;
 }
@@ -356,6 +356,13 @@ static void finish(struct queue_machine *m, struct pending_message *d, struct ef
     else pending_append_unrouted(m, d, effects);
 }
 
+/* Only a full parking queue makes its source wait. A lane can also lack disk space, which the source's consumers free. */
+static void note_refusal(const struct lane_item *item)
+{
+    uint8_t *detail = (uint8_t *)item->details.data;
+    if (item->details.size == 1 && *detail >= FORWARD_DETAIL_PARKED) *detail |= FORWARD_DETAIL_REFUSED;
+}
+
 void outbox_forwarded(struct queue_machine *m, const struct command *command, struct effects *effects)
 {
     struct command_forwarded c;
@@ -364,6 +371,7 @@ void outbox_forwarded(struct queue_machine *m, const struct command *command, st
     if (!lane || (c.deleted && forward_target_is_control(c.target))) return;
     do {
         bool taken = lane_item_at(lane, lane->head)->record->number <= c.number;
+        if (!taken && c.refused) note_refusal(lane_item_at(lane, lane->head));
         if (!taken && !c.deleted) return;
         struct pending_message *d = lane_pop(lane);
         d->taken |= taken;
