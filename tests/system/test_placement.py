@@ -75,11 +75,11 @@ def test_a_removal_that_cannot_fit():
         leave_room(cluster, tight, 4)
         kit.wait_for("the shortage is known", lambda: row_of(cluster, leaver)["leave_shortage"] > 4 * MIB)
         with pytest.raises(Problem, match="lack at least"):
-            first.change("POST", f"/api/cluster/members/{leaver.number}/leave?check_space=true")
+            first.change("POST", f"/api/cluster/members/{leaver.number}/leave")
         assert "lack at least" in warrenctl(leaver, "leave_cluster", "--timeout", "2", expect=75)
         assert leaver.get("/health/ready")[0] == 200
 
-        first.change("POST", f"/api/cluster/members/{leaver.number}/leave")     # As in version 1.1
+        first.change("POST", f"/api/cluster/members/{leaver.number}/leave?check_space=false")
         move = f"Raft group {group['group']}: move the replica from {leaver.name} to {tight.name} ("
         kit.wait_for("the move is listed", lambda: move in ctl_output(first, "placement", "plan"), interval=0.5)
         kit.wait_for("the node is out of service", lambda: leaver.get("/health/ready")[0] == 503)

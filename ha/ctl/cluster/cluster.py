@@ -201,7 +201,7 @@ def ask_witnesses(call, witnesses, number):
 
 def begin_removal(call: Call, number: int) -> None:
     """A removal that cannot fit does not begin. It is tried until the timeout, because consumers or a new node may make room."""
-    path = path_of("cluster", "members", number, "leave") + ("" if call.option("force") else "?check_space=true")
+    path = path_of("cluster", "members", number, "leave") + "?check_space=" + ("false" if call.option("force") else "true")
     progress, end = Progress("waiting for disk space", call.quiet), time.monotonic() + call.timeout
     try:
         while True:

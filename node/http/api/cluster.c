@@ -240,9 +240,9 @@ void api_member_leave(struct request *r, struct answer *a)
     if (!find(r, &l, a)) return;
     const char *obstacle = redundancy_forbids_leaving(r->http->params.node, l.node);
     char reason[TOPOLOGY_TEXT_MAX];
+    bool checks_space = !request_query(r, "check_space") || request_condition(r, "check_space");
     if (obstacle) answer_error(a, 409, "conflict", obstacle);
-    /* The caller must ask for this check, because programs for version 1.1 may begin a removal and add space afterwards. */
-    else if (request_flag(r, "check_space") && placement_forbids_leaving(r->http, l.node, reason, sizeof reason))
+    else if (checks_space && placement_forbids_leaving(r->http, l.node, reason, sizeof reason))
         answer_error(a, 507, "insufficient_storage", reason);
     else set_state(r, l.node, MEMBER_LEAVING, a);
 }
