@@ -72,7 +72,7 @@ def test_held_messages_stay(monkeypatch, tmp_path):
     with opened_a_day_later() as node:
         kit.wait_for("the downtime is counted", lambda: lengths(node).get(CONTROL) == 0, 90)
         node.change("PUT", "/api/policies/%2F/short", body={"pattern": f"^{VHOST}", "priority": 1, "definition": {"max-length": 1}})
-        assert "export the messages" in warrenctl(node, "migrate", "finish", expect=69)
+        assert "in auto-delete queues without a consumer" in warrenctl(node, "migrate", "finish", expect=69)
         assert "Would run" in warrenctl(node, "rolling", "--allow-downtime", "--run", "true", "--dry-run")
         kit.restart(node.cluster, node)
         kit.wait_for("all messages are counted", lambda: lengths(node) == expected)

@@ -112,6 +112,7 @@ def check_usage(call: Call) -> None:
 def migrate(call: Call) -> Report:
     journal = Journal.find(call)
     if has_bridge(call):    # Deleting its vhost would let its messages expire.
-        raise Failure(f"{FINISH_BRIDGE}. If the nodes are upgraded already, export the messages that it has left, and then delete its "
-                      f"queues '{OWN_NAME}.*' and the vhost '{OWN_NAME}'; see docs/operate/upgrade.md")
+        raise Failure(f"{FINISH_BRIDGE}. If the nodes are upgraded already, export the messages that it has left in the queues "
+                      f"'{OWN_NAME}.*' and in auto-delete queues without a consumer. Then delete its queues and the vhost '{OWN_NAME}', "
+                      "which also deletes those auto-delete queues; see docs/operate/upgrade.md")
     return SUBCOMMANDS[call.words[0]][0](call, journal)
