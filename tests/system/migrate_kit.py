@@ -3,7 +3,6 @@
 import contextlib
 import json
 import os
-import struct
 import subprocess
 import sys
 import typing
@@ -75,13 +74,6 @@ class Side:
             assert all(events), f"{stream} of {self.name} has fewer than {count} messages"
             return [event.body for event in events]
 
-    def first_chunk(self, stream: str) -> tuple[int, int]:
-        """Returns its offset and its timestamp."""
-        with self.streams() as client:
-            client.subscribe(0, stream, 0, credit=1)
-            timestamp_ms, _, offset = struct.unpack_from(">qQQ", client.wait_for(stream_client.DELIVER).fields, 9)
-            return offset, timestamp_ms
-
 
 class Pair:
     def __init__(self, node: rabbitmq.Node, cluster: typing.Any) -> None:
@@ -106,12 +98,6 @@ class Pair:
 
     def status(self) -> dict[str, typing.Any]:
         return dict(json.loads(self.migrate("status", "--formatter", "json")))
-
-    def await_no_clients(self, side: Side) -> None:
-        queries = ["", "?disable_stats=true"] if side is self.rabbit else [""]  # Only the second is current on RabbitMQ.
-        kit.wait_for(f"{side.name} lists no client",
-                     lambda: all(one.get("user") == "warren-migration"
-                                 for query in queries for one in side.api.get(f"/api/connections{query}")))
 
     def assert_no_migration(self) -> None:
         assert self.warren.api.find("/api/vhosts/warren-migration") is None

@@ -33,10 +33,7 @@ def settled_plan(api: Api) -> Json:
 
 def conclude(findings: list[Finding], healthy: str, retired: dict[str, list[str]], entries: list[Json], *remarks: str) -> Report:
     """`entries` is the data that was set aside. It is no problem of the cluster, so it does not change the exit code. `retired` has
-    the retired replicas of each node, which is all that versions 1.0 and 1.1 report."""
-    known = {(entry["node"], entry["name"]) for entry in entries}
-    entries = entries + [{"node": node, "name": f"retired/{name}", "reason": "overruled", "cluster_lacks": "unknown"}
-                         for node, names in retired.items() for name in names if (node, f"retired/{name}") not in known]
+    the names of each node's retired replicas, for the JSON result."""
     data = {"result": "problems" if findings else "ok", "findings": [dataclasses.asdict(finding) for finding in findings],
             "retired": retired, "set_aside": entries}
     notes = [*remarks, set_aside.describe(entries)] if entries else [*remarks]

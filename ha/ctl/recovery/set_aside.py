@@ -30,8 +30,8 @@ NAMELESS_ADVICE = "To export it, stop a node that has this Raft group and an ent
 
 
 def of_cluster(api: Api) -> list[Json]:
-    """Returns the entries of all running nodes. Versions 1.0 and 1.1 report none."""
-    return list((api.find(PATH) or {}).get("entries", []))
+    """Returns the entries of all running nodes."""
+    return list(api.get(PATH)["entries"])
 
 
 def of_stopped_node(data: Json) -> list[Json]:

@@ -54,7 +54,7 @@ export async function call(method, path, body, headers = {}, reviver = undefined
 export const get = path => call("GET", path);
 export const path = (...parts) => parts.map(encodeURIComponent).join("/");
 
-// What an older node or a lesser right does not show is shown as missing, not as an error of the whole view.
+// What the user may not see is shown as missing, not as an error of the whole view.
 export async function tryGet(place, otherwise) {
     try {
         return await get(place);

@@ -5,7 +5,7 @@ import {age} from "./standby.js";
 
 const AGE_TO_WORRY_MS = 60000; // as in the alert rule WarrenArchiveBehind
 
-/** Null if the node has an older version, or if this user may not see the status. */
+/** Null if this user may not see the status. */
 export const archiveStatus = () => tryGet("archive", null);
 
 /** The lines for the banner. */

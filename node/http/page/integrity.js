@@ -1,4 +1,4 @@
-// Damage, repairs and scrubbing of a node. A node that is down, or has an older version, has no `integrity`.
+// Damage, repairs and scrubbing of a node. A node that is down has no `integrity`.
 import {call} from "./api.js";
 import {button, bytes, count, duration, facts, h} from "./dom.js";
 

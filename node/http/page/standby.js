@@ -13,7 +13,7 @@ const sentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
 /** The age of the standby's state, as text. */
 export const recoveryPoint = site => (site.stale || site.rpo_ms === null ? "unknown" : age(site.rpo_ms));
 
-/** Null if the node has an older version, or if this user may not see the status. */
+/** Null if this user may not see the status. */
 export const siteStatus = () => tryGet("standby", null);
 
 function replicationTrouble(site) {
