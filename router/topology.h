@@ -14,8 +14,7 @@ struct vhost;
 
 enum { TOPOLOGY_NAME_MAX = 255, TOPOLOGY_TEXT_MAX = 512 };
 enum {
-    EXCHANGE_WINDOW_MAX = 1 << 26,  /* keys in a deduplication window ... */
-    OLD_WINDOW_MAX = 1 << 20,       /* ... and before LEVEL_OF_VERSION_1_1 */
+    EXCHANGE_WINDOW_MAX = 1 << 26,  /* keys in a deduplication window */
     EXCHANGE_HISTORY_LENGTH = 20,   /* messages of an x-recent-history exchange by default ... */
     EXCHANGE_HISTORY_MAX = 1 << 16, /* ... and at most */
 };
