@@ -297,30 +297,31 @@ def test_open_transactions_wait_at_their_commit(version: str) -> None:
 
 @pytest.mark.parametrize("version", ("0-9-1", "1.0", "STOMP"))
 def test_a_commit_above_the_whole_quota(version: str) -> None:
-    """It is stored as in version 1.0 and logged, and then the quota blocks publishers"""
+    """It is refused, and none of its copies is stored"""
     with fanning_out(Stomp) as (node, connection):
         if version == "0-9-1":
             with kit.connected(node) as publisher:
                 publisher.call(1, "tx.select")
                 for body in BURST:
                     publisher.publish(1, "amq.fanout", "", body)
-                publisher.call(1, "tx.commit")
+                with pytest.raises(kit.amqp.ChannelClosed, match="storage quota"):
+                    publisher.call(1, "tx.commit")
         elif version == "1.0":
             client = Amqp10(node)
             client.TARGET = Described(client.TARGET.code, ["/exchanges/amq.fanout"])
             transaction = client.control(client.DECLARE).field(0)
             for body in BURST:
                 client.publish(body, Described(client.TRANSACTIONAL_STATE, [transaction]))
-            client.control(client.DISCHARGE, transaction)
+            with pytest.raises(kit.amqp.Closed, match="rolled back.*storage quota"):
+                client.control(client.DISCHARGE, transaction)
         else:
             stomp = Stomp(node).connection
             stomp.send("BEGIN", {"transaction": "t"})
             for body in BURST:
                 stomp.send("SEND", {"destination": "/exchange/amq.fanout", "transaction": "t"}, body)
-            stomp.call("COMMIT", {"transaction": "t"})
-        assert {ready(connection, queue) for queue in COPIES} == {len(BURST)}
-        kit.wait_for("the log line", lambda: 'what="max-storage-bytes"' in kit.read_log(node))
-        wait_for_quota(node)
+            with pytest.raises(kit.amqp.Closed, match="storage quota"):
+                stomp.call("COMMIT", {"transaction": "t"})
+        assert {ready(connection, queue) for queue in COPIES} == {0}
 
 
 def test_shovels(node: typing.Any) -> None:

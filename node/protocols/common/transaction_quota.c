@@ -1,11 +1,10 @@
 #include "node/protocols/common/transaction_quota.h"
 
-#include "node/protocols/rules/ignored.h"
 #include "node/queue/machine/transaction_command.h"
 #include "node/queue/machine/usage.h"
 #include "router/vhost_quota.h"
 
-enum { ASSURED_BYTES = 1 << 20 }; /* A smaller commit is not reported under any quota. */
+enum { ASSURED_BYTES = 1 << 20 }; /* A smaller commit is accepted under any quota. */
 
 void transaction_count_message(struct transaction *t, const struct outgoing *message)
 {
@@ -29,17 +28,17 @@ static bool exceeds_quota(const struct transaction *t)
     return quota >= 0 && bytes > (uint64_t)quota;
 }
 
-void transaction_report_excess(const struct transaction *t)
+void transaction_check_quota(struct transaction *t)
 {
-    if (!t->failure && exceeds_quota(t))
-        ignored_report(t->publisher->principal, IGNORED_QUOTA, slice_str(VHOST_QUOTA_LIMIT),
-                       "one commit exceeds the vhost's whole quota; commit more often, or raise the quota");
+    if (exceeds_quota(t))
+        transaction_fail(t, "the transaction's messages, counted in each of their queues, exceed the vhost's storage "
+                            "quota; commit more often, or raise " VHOST_QUOTA_LIMIT);
 }
 
 bool transaction_admit_commit(struct transaction *t, const char *alarm)
 {
     const struct backend *backend = t->publisher->principal->backend;
-    transaction_report_excess(t);
+    transaction_check_quota(t);
     if (t->failure || !t->routed_bytes || t->quota_bytes) return true;
     if (vhost_quota_is_far_above(alarm)) return false;
     if (!backend->reserve_commit) return true;

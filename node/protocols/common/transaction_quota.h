@@ -9,8 +9,8 @@
 
 /* Counts a routed message of the transaction, and fails the transaction beyond TRANSACTION_ATOMIC_ENTRIES. */
 void transaction_count_message(struct transaction *t, const struct outgoing *message);
-/* Logs if the messages that have been counted exceed the whole quota. The commit is still stored. */
-void transaction_report_excess(const struct transaction *t);
+/* Fails the transaction if the messages that have been counted exceed the whole quota. */
+void transaction_check_quota(struct transaction *t);
 
 /* Returns true if the commit can begin. It has then reserved its bytes, unless it has failed. Otherwise, call it again
  * when the connection's input continues. `alarm` is the connection's. If that says that

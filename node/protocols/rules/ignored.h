@@ -7,7 +7,6 @@
 
 enum ignored_kind {
     IGNORED_SCHEDULE,
-    IGNORED_QUOTA,
 };
 
 /* Logs `what` and the reason, once for each connection and kind. */

@@ -52,7 +52,7 @@ static bool admit_to_commit(struct transaction *t, struct outgoing *message)
 {
     if (t && t->first_tag) {
         transaction_count_message(t, message);
-        transaction_report_excess(t);
+        transaction_check_quota(t);
     }
     return !t || transaction_admit_message(t, message);
 }
