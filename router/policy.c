@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/field_table.h"
+#include "router/creator.h"
 #include "router/dead_letter_queue.h"
 #include "router/jms.h"
 #include "router/json.h"
@@ -311,15 +312,42 @@ static const json_t *replay_definition(const struct policy_list *list, const str
     return NULL;
 }
 
+static const char *const dead_letter_keys[] = {DEAD_LETTER_EXCHANGE_KEY, DEAD_LETTER_ROUTING_KEY, DEAD_LETTER_QUEUE_KEY};
+
+static bool is_dead_letter_key(const char *key)
+{
+    for (size_t i = 0; i < sizeof dead_letter_keys / sizeof *dead_letter_keys; i++)
+        if (!strcmp(key, dead_letter_keys[i])) return true;
+    return false;
+}
+
+bool policy_directs_dead_letters(const json_t *definition)
+{
+    const char *key;
+    json_t *value;
+    json_object_foreach((json_t *)definition, key, value)
+        if (is_dead_letter_key(key)) return true;
+    return false;
+}
+
+/* `queue` may be a copy, or not in this topology yet, and only the topology's own record has the creator. */
+static bool is_private_from(const struct topology *t, const struct policy *p, const struct queue_record *queue)
+{
+    if (!queue->exclusive) return false;
+    struct slice owner = json_text(p->value, POLICY_OWNER_KEY);
+    const struct queue_record *record = topology_queue_by_id(t, queue->id);
+    return owner.size && !(record && slice_equal(owner, creator_of_queue(record)));
+}
+
 /* A queue must not discard what RabbitMQ would dead-letter with the same policies. */
-static const json_t *dead_letter_definition(const struct policy_list *list, const struct policy *own,
+static const json_t *dead_letter_definition(const struct topology *t, const struct policy_list *list, const struct policy *own,
                                             const struct queue_record *queue, enum target type)
 {
     if (!(own->unsuited & type) || json_object_get(own->definition, DEAD_LETTER_EXCHANGE_KEY)) return NULL;
     if (has_argument(queue, setting_of_key(DEAD_LETTER_EXCHANGE_KEY))) return NULL;
     for (const struct policy *p = own; (p = next_lower(list, p));)
         if (!(p->unsuited & type) && fits(p, queue->name, type))
-            return json_object_get(p->definition, DEAD_LETTER_EXCHANGE_KEY) ? p->definition : NULL;
+            return json_object_get(p->definition, DEAD_LETTER_EXCHANGE_KEY) && !is_private_from(t, p, queue) ? p->definition : NULL;
     return NULL;
 }
 
@@ -337,7 +365,8 @@ static void match(const struct topology *t, struct slice vhost, struct slice nam
                                operators ? operators->definition : NULL};
     if (own) m->pattern = json_text(own->value, "pattern");
     if (chooses && own) m->replay_definition = replay_definition(&p->lists[0], queue, target);
-    if (chooses && own) m->dead_letter_definition = dead_letter_definition(&p->lists[0], own, queue, target);
+    if (chooses && own) m->dead_letter_definition = dead_letter_definition(t, &p->lists[0], own, queue, target);
+    if (chooses && own) m->is_private = is_private_from(t, own, queue);
     if (target != STREAMS) return;
     const struct policy *compacting = compacting_policy(t, &p->lists[0], queue);
     m->fallback = compacting ? (struct policy_fallback){compacting->item, compacting->definition}
@@ -417,6 +446,7 @@ const json_t *policy_key_value(const struct policy_match *m, const char *key)
 {
     const json_t *own = m->definition ? json_object_get(m->definition, key) : NULL;
     const json_t *operators = m->operator_definition ? json_object_get(m->operator_definition, key) : NULL;
+    if (m->is_private && is_dead_letter_key(key)) own = NULL;
     if (!own && m->fallback.definition && is_stream_key(key)) own = json_object_get(m->fallback.definition, key);
     if (!own) own = json_object_get(further_definition(m, key), key);
     if (!operators) operators = json_object_get(m->operator_fallback.definition, key);

@@ -13,6 +13,10 @@
 #include "router/queue_arguments.h"
 #include "router/registry.h"
 
+/* A member of a policy's value: the user who set it, if that is no administrator and the policy says where dead letters go.
+ * It does not say so for the exclusive queues of other users, whose messages its owner could otherwise read. */
+#define POLICY_OWNER_KEY "owner"
+
 struct policies;
 
 struct policy_match {
@@ -26,6 +30,7 @@ struct policy_match {
     struct slice pattern; /* of the policy that has `definition` */
     /* A queue takes the replay keys or the dead-letter keys from these if `definition` lacks them; NULL: from none. */
     const json_t *replay_definition, *dead_letter_definition;
+    bool is_private; /* The queue ignores where `definition` sends dead letters (POLICY_OWNER_KEY). */
 };
 void policy_of_queue(const struct topology *t, const struct queue_record *queue, struct policy_match *m);
 void policy_of_exchange(const struct topology *t, const struct exchange *exchange, struct policy_match *m);
@@ -44,6 +49,8 @@ bool policy_compacts(const struct topology *t, uint64_t queue_id);
 /* Grows when what policies say may have changed; never 0. */
 uint64_t policy_version(const struct topology *t);
 
+/* Returns true if the definition says where dead letters go. */
+bool policy_directs_dead_letters(const json_t *definition);
 /* Returns true if the command sets or clears a policy, an operator policy or the configuration of a Kafka topic. */
 bool policy_is_changed_by(const struct topology_command *c);
 /* Withholds each policy that one for queues outranks from the streams that exist now (withheld_policy.h). */

@@ -175,7 +175,7 @@ static bool check_policy(const json_t *v, const struct registry_item *item, stru
     json_t *value;
     json_object_foreach((json_t *)v, key, value)
     {
-        bool known = false;
+        bool known = !strcmp(key, POLICY_OWNER_KEY) && json_is_string(value);
         for (size_t i = 0; i < 4; i++) known = known || !strcmp(key, keys[i]);
         if (!known)
             return no(r, "Validation failed\n\nUnrecognised terms [%s] in %.*s\n", key, SLICE_FORMAT(item->name));

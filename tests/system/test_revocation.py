@@ -252,3 +252,69 @@ def test_refused_logins_name_the_user():
                 kit.connect(node, user="", password=sign(sub=name, iss=issuer))
             kit.wait_for_log(node, f"user={name} ")
         assert kit.read_log(node).count("check=issuer") == 2
+
+
+@pytest.mark.parametrize("imports", [False, True])
+def test_dead_letters_of_private_queues(imports):
+    """A policymaker's policy dead-letters only its own exclusive queues, also after an export, and an administrator's all"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as cluster:
+        node, admin, ann = cluster.nodes[0], Api(cluster.nodes[0]), Api(cluster.nodes[0], "ann", "ann")
+        add_user(admin, "ann", tags="policymaker")
+        bob = add_user(admin, "bob")
+        policy = {"name": "p", "pattern": "^own-", "definition": {"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}}
+        if imports:
+            assert ann("POST", "/definitions/%2F", {"policies": [{**policy, "owner": "bob"}]}).status < 300
+        else:
+            ann.put("/policies/%2F/p", {**policy, "owner": "bob"})
+        with kit.connected(node, **ANN) as hers, kit.connected(node, **bob) as his:
+            kit.declare(hers, "dead")
+            kit.declare(his, "own-shared")
+            kit.declare(his, "own-his", exclusive=True)
+            kit.declare(his, "own-redirected", exclusive=True, arguments={"x-dead-letter-exchange": ""})
+            kit.declare(hers, "own-hers", exclusive=True)
+
+            def dead_letters():
+                for connection, queue in (his, "own-his"), (his, "own-redirected"), (hers, "own-hers"), (his, "own-shared"):
+                    kit.publish(connection, queue, [queue.encode()], expiration="0")
+                found = []
+                while "own-shared" not in found:
+                    found.append(kit.wait_for("a dead letter", lambda: kit.get(hers, "dead")).body.decode())
+                return found
+
+            assert dead_letters() == ["own-hers", "own-shared"]
+            assert not admin.get("/queues/%2F/own-his")["effective_policy_definition"]
+            exported = admin.get("/definitions")["policies"]
+            admin.delete("/policies/%2F/p")
+            admin.post("/definitions", {"policies": exported}, expect=204)
+            assert dead_letters() == ["own-hers", "own-shared"]
+            admin.put("/policies/%2F/p", policy, expect=204)
+            assert ann("POST", "/definitions/%2F", {"policies": [policy]}).status < 300, "an unchanged policy keeps its owner"
+            assert dead_letters() == ["own-his", "own-redirected", "own-hers", "own-shared"]
+
+
+def test_least_permissions_outlast_a_check():
+    """Clients that have only the permissions that they needed are not cut off when their user changes"""
+    with node_with_all_protocols() as node:
+        api = Api(node)
+        sensor = add_user(api, "sensor", configure="^mqtt-subscription-", write="^amq.topic$", read="^$")
+        caller = add_user(api, "caller", configure="^amq.gen", write="^amq.default$", read="^amq.gen")
+        blind = add_user(api, "blind", configure="^$", write="^amq.default$", read="^$")
+        admin = kit.connect(node)
+        kit.declare(admin, "requests")
+        publishers = [mqtt_kit.logged_in(node, name, **sensor, **options) for name, options in (("a", {}), ("b", mqtt_kit.PERSISTENT))]
+        stomp = stomp_client.Connection(*node.stomp)
+        stomp.log_in(caller["user"], caller["password"])
+        stomp.call("SEND", {"destination": "/amq/queue/requests", "reply-to": "/temp-queue/replies"})
+        direct = kit.connect(node, **blind)
+        direct.call(1, "basic.consume", "basic.consume-ok", queue="amq.rabbitmq.reply-to", no_ack=True)
+        direct.publish(1, "", "requests", b"", reply_to="amq.rabbitmq.reply-to")
+        direct.flush()
+        requests = kit.consume(admin, "requests", 2)
+
+        for user in "sensor", "caller", "blind":
+            api.put(f"/users/{user}", {"password": "new", "tags": ""}, expect=204)
+        for request in requests:
+            kit.publish(admin, request.properties["reply_to"].removeprefix("/reply-queue/"), [b"reply"])
+        assert stomp.next().body == next_body(direct) == b"reply"
+        for publisher in publishers:
+            publisher.publish("reading", b"1", qos=1)

@@ -4,6 +4,7 @@
 
 #include "base/split.h"
 #include "config/config.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/formats/message/table.h"
 #include "node/http/request/secrets.h"
 #include "node/http/state/caller.h"
@@ -17,6 +18,7 @@
 #include "router/members.h"
 #include "router/pattern.h"
 #include "router/pattern_prefixes.h"
+#include "router/policy.h"
 
 bool delegation_is_strict(const struct request *r)
 {
@@ -358,4 +360,18 @@ bool delegation_check_policy(struct request *r, struct slice vhost, const json_t
     }
     if (delegation_is_strict(r) && !check_topics(r, vhost, policy, why)) return false;
     return check_named_upstreams(r, vhost, policy, why);
+}
+
+struct slice delegation_policy_owner(const struct request *r)
+{
+    return slice_str(r->trusted || caller_has(r, TAG_ADMINISTRATOR) ? "" : r->caller.user);
+}
+
+json_t *delegation_own_policy(const struct request *r, json_t *policy, struct slice owner)
+{
+    json_object_del(policy, POLICY_OWNER_KEY);
+    if (owner.size && policy_directs_dead_letters(json_object_get(policy, "definition")) &&
+        cluster_level(r->http) >= LEVEL_OF_VERSION_1_3)
+        json_put(policy, POLICY_OWNER_KEY, json_slice(owner));
+    return policy;
 }

@@ -38,4 +38,10 @@ json_t *delegation_own_link(struct item_name name, json_t *value, struct slice o
  * span all tenants. Returns false and fills `why` otherwise. */
 bool delegation_check_policy(struct request *r, struct slice vhost, const json_t *policy, struct refusal *why);
 
+/* Returns the user to record as the owner of a policy that the caller sets, or an empty slice for an administrator. */
+struct slice delegation_policy_owner(const struct request *r);
+
+/* Records `owner` in the policy if it needs one (POLICY_OWNER_KEY), and removes any other. Returns `policy`. */
+json_t *delegation_own_policy(const struct request *r, json_t *policy, struct slice owner);
+
 #endif

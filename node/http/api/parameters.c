@@ -76,7 +76,7 @@ static void put_policy(struct request *r, enum registry_kind kind, struct answer
     static const char *const needed[] = {"pattern", "definition", NULL};
     struct refusal why;
     if (!vhost_answer(r, r->captures[0], a) || !name_fits(r->captures[1], a) || !body_requires(r, needed, a)) return;
-    json_t *value = policy_value(r->body);
+    json_t *value = delegation_own_policy(r, policy_value(r->body), delegation_policy_owner(r));
     if (delegation_check_policy(r, r->captures[0], value, &why)) item_put(r, policy_of(r, kind), json_incref(value), a);
     else answer_refusal(a, &why);
     json_decref(value);

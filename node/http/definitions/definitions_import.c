@@ -26,6 +26,7 @@
 #include "router/internal_state.h"
 #include "router/json.h"
 #include "router/link_owner.h"
+#include "router/policy.h"
 #include "router/members.h"
 #include "router/queue_defaults.h"
 
@@ -160,9 +161,29 @@ static void import_topic_permission(struct import *i, const json_t *o)
         definitions_project(o, members));
 }
 
+/* Returns the value to store for the policy `o`. It gets its owner as a link does in set_parameter(). */
+static json_t *owned_policy(const struct import *i, struct item_name name, const json_t *o)
+{
+    const struct request *r = i->request;
+    json_t *value = policy_value(o);
+    if (name.kind != REGISTRY_POLICY || !policy_directs_dead_letters(json_object_get(value, "definition"))) return value;
+    json_t *stored = item_get(r->http, name);
+    struct slice named = json_text(o, POLICY_OWNER_KEY);
+    if (r->trusted && named.size) delegation_own_policy(r, value, named);
+    else if (!json_equal(stored, delegation_own_policy(r, value, json_text(stored, POLICY_OWNER_KEY))))
+        delegation_own_policy(r, value, delegation_policy_owner(r));
+    json_decref(stored);
+    return value;
+}
+
+static void set_policy(struct import *i, struct item_name name, const json_t *o)
+{
+    set(i, "policy", name, owned_policy(i, name, o));
+}
+
 static void import_policy(struct import *i, const json_t *o)
 {
-    set(i, "policy", (struct item_name){REGISTRY_POLICY, vhost_of(i, o), json_text(o, "name"), {0}}, policy_value(o));
+    set_policy(i, (struct item_name){REGISTRY_POLICY, vhost_of(i, o), json_text(o, "name"), {0}}, o);
 }
 
 static void import_vhost_limits(struct import *i, struct slice vhost, const json_t *limits)
@@ -203,7 +224,7 @@ static void import_parameter(struct import *i, const json_t *o)
     else if (slice_is(component, "operator_policy"))
         set(i, "operator policy", (struct item_name){REGISTRY_OPERATOR_POLICY, vhost, name, {0}}, policy_value(value));
     else if (slice_is(component, "policy"))
-        set(i, "policy", (struct item_name){REGISTRY_POLICY, vhost, name, {0}}, policy_value(value));
+        set_policy(i, (struct item_name){REGISTRY_POLICY, vhost, name, {0}}, value);
     else
         set_parameter(i, (struct item_name){REGISTRY_PARAMETER, vhost, component, name},
                       parameter_value(component, value), json_text(o, "owner"));
@@ -588,7 +609,7 @@ static void collect_policies(const struct import *i, const json_t *file, const c
         if (slice_is(component, "operator_policy")) name.kind = REGISTRY_OPERATOR_POLICY;
         else if (!slice_is(component, "policy")) continue;
         if (json_is_object(o) && definitions_entry_is_sound(section, o, &(struct err){0}))
-            policy_batch_add(b, name, policy_value(is_parameter ? json_object_get(o, "value") : o));
+            policy_batch_add(b, name, owned_policy(i, name, is_parameter ? json_object_get(o, "value") : o));
     }
 }
 
