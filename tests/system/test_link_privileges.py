@@ -1,15 +1,22 @@
 """A link has only its owner's rights at any address, its passwords stay private, and claiming to be a link gains nothing."""
 
 import json
+import sys
 
 import pytest
 
+import amqp
 import kit
+import places
 from auth_kit import PERMISSIONS
 from cluster_node import Node
 from http_api import Api
 from link_kit import shovel, shovel_end
 from queue_kit import fill, ready
+from release_kit import binary_of
+
+sys.path[:0] = [str(places.ROOT / "tests" / "releases")]
+from last_release import LATEST  # noqa: E402
 
 LENIENT = {"strict_permissions": "false"}
 
@@ -110,3 +117,76 @@ def test_link_id_belongs_to_its_user(node):
         with kit.connected(node, user="ann", **login) as again:
             again.call(1, "basic.consume", queue="q")
             assert kit.declare(again, "q", passive=True).fields["consumer_count"] == 2
+
+
+def test_stream_offsets_need_read_permission(node):
+    """a client that claims to be a link learns a stream's offsets only if it may read the stream"""
+    admin = Api(node)
+    add_tenant(node)
+    admin.put("/queues/shop/log", {"durable": True, "arguments": {"x-queue-type": "stream"}})
+    login = {"vhost": "shop", "user": "ann", "password": "secret", "client_properties": {"warren_link_id": 7}}
+    with kit.connected(node, **login) as link:
+        def ask():
+            return kit.declare(link, "log", passive=True, arguments={"x-warren-stream-end": True}).fields["queue"]
+
+        assert ask().startswith("amq.stream-end.")
+        admin.put("/permissions/shop/ann", {**PERMISSIONS, "read": "^$"}, expect=204)
+        with pytest.raises(amqp.ChannelClosed, match="read access"):
+            ask()
+
+
+def test_through_haproxy():
+    """a proxy does not hide from the node that a link is a policymaker's"""
+    with kit.cluster(nodes=1, haproxy=True) as made, kit.connected(made.nodes[0]) as connection:
+        node, admin = made.nodes[0], Api(made.nodes[0])
+        ann, host = add_tenant(node), f"127.0.0.1:{made.base_port}"
+        fill(connection, "payroll", [b"salary"])
+        for source, reason in ("payroll", "as guest"), ("/queues/payroll", "anonymously"):
+            set_link(ann, f"amqp://{host}", source)
+            wait_for_reason(admin, reason)
+        assert ready(connection, "payroll") == 1
+        admin.put("/permissions/%2F/ann", PERMISSIONS)
+        set_link(ann, f"amqp://ann:secret@{host}")
+        kit.wait_for("the transfer", lambda: ready(connection, "payroll") == 0)
+
+
+@pytest.mark.extended
+def test_links_of_the_last_release():
+    """after an upgrade, a stored link has its owner's rights: a policymaker's loses guest and key files, and the others run"""
+    with places.running_cluster(nodes=1, haproxy=False, binary=binary_of(LATEST)) as made, kit.explained(made):
+        node, admin = made.nodes[0], Api(made.nodes[0])
+        ann, host = add_tenant(node), f"127.0.0.1:{node.amqp_port}"
+        links = {"guest": (ann, f"amqp://{host}/shop"), "keys": (ann, "amqps://ann:secret@127.0.0.1:1?certfile=/c&keyfile=/k"),
+                 "local": (ann, "amqp:///shop"), "named": (ann, f"amqp://ann:secret@{host}/shop"), "admin": (admin, f"amqp://{host}/shop")}
+        for name, (api, uri) in links.items():
+            api.put(f"/parameters/shovel/shop/{name}",
+                    {"value": {"src-uri": uri, "src-exchange": "amq.fanout", "dest-uri": "amqp:///shop", "dest-queue": name}})
+
+        def running():
+            return {link["name"] for link in admin.get("/shovels") if link["state"] == "running"}
+
+        kit.wait_for("the links run", lambda: running() == links.keys() - {"keys"})
+        kit.terminate(node)
+        made.binary = str(kit.binary())
+        kit.start(made, node)
+        for name, reason in ("guest", "as guest"), ("keys", "certfile and keyfile"):
+            kit.wait_for(f"the reason {reason!r}", lambda: reason in shovel(admin, name).get("reason", ""))
+        kit.wait_for("the others run", lambda: running() == {"local", "named", "admin"})
+        for name in "guest", "named":
+            ann.delete(f"/parameters/shovel/shop/{name}")
+
+        def source_queues():
+            return {queue["name"].split()[1] for queue in admin.get("/queues/shop") if queue["name"].startswith("shovel: ")}
+
+        kit.wait_for("the queues of deleted shovels are deleted", lambda: source_queues() == {"local", "admin"})
+
+
+def test_key_files_of_a_token_owner(node):
+    """a stored link whose owner had a token uses key files only if the token had the administrator tag"""
+    value = {"src-uri": "amqps://a:b@127.0.0.1:1?certfile=/c&keyfile=/k", "src-queue": "q", "dest-uri": "amqp://", "dest-queue": "q"}
+    links = [{"vhost": "/", "component": "shovel", "name": tag, "value": value, "owner": f"ann (token: write:*/* tag:{tag})"}
+             for tag in ("policymaker", "administrator")]
+    admin = Api(node)
+    admin.post("/definitions", {"parameters": links}, expect=204)
+    kit.wait_for("the refusal", lambda: "certfile and keyfile" in shovel(admin, "policymaker").get("reason", ""))
+    assert "certfile and keyfile" not in kit.wait_for("the attempt", lambda: shovel(admin, "administrator").get("reason"))

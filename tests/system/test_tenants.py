@@ -60,31 +60,31 @@ def check_forwarding(admin, ann, strict):
     ann.put("/queues/%2F/early", {"arguments": {"x-dead-letter-exchange": "events"}}, expect=401 if strict else 201)
 
 
-def check_links(admin, ann, strict):
+def check_links(admin, ann):
     admin.put(UPSTREAM + "theirs", {"value": {"uri": URI}})
     for path in UPSTREAM + "theirs", "/definitions/%2F":
-        assert ("hunter2" in str(ann.get(path))) != strict, path
+        assert "hunter2" not in str(ann.get(path)), path
     export = {"parameters": ann.get("/definitions/%2F")["parameters"]}
     assert ann("POST", "/definitions/%2F", export).status < 300
-    assert ("hunter2" in str(ann.get(UPSTREAM + "theirs"))) != strict, "an unchanged import keeps the owner"
+    assert "hunter2" not in str(ann.get(UPSTREAM + "theirs")), "an unchanged import keeps the owner"
     export["parameters"][0]["value"]["queue"] = "payroll"
-    assert (ann("POST", "/definitions/%2F", export).status == 400) == strict
-    ann.put(UPSTREAM + "theirs", ann.get("/parameters")[0], expect=400 if strict else 204)
+    assert ann("POST", "/definitions/%2F", export).status == 400
+    ann.put(UPSTREAM + "theirs", ann.get("/parameters")[0], expect=400)
     assert admin.get(UPSTREAM + "theirs")["value"]["uri"] == URI
 
 
-def check_shovels(admin, ann, strict):
+def check_shovels(admin, ann):
     def shovel(uri):
         return {"value": {"src-uri": uri, "src-queue": "q", "dest-uri": URI, "dest-queue": "q"}}
 
     admin.put(SHOVEL + "theirs", shovel(URI))
-    ann.put(SHOVEL + "theirs", ann.get("/parameters/shovel")[0], expect=400 if strict else 204)
+    ann.put(SHOVEL + "theirs", ann.get("/parameters/shovel")[0], expect=400)
     ann.put(SHOVEL + "own", shovel(URI))
     assert ann.get(SHOVEL + "own")["value"]["src-uri"] == URI
     for name in "certfile", "keyfile":
         uri = f"{URI}?{name}=missing.pem"
         admin.put(SHOVEL + name, shovel(uri))
-        ann.put(SHOVEL + "own", shovel([URI, uri]), expect=400 if strict else 204)
+        ann.put(SHOVEL + "own", shovel([URI, uri]), expect=400)
     assert ann("DELETE", SHOVEL + "own").status == 204
 
 
@@ -108,12 +108,12 @@ def check_federation(admin, ann, strict):
 
 @pytest.mark.parametrize("strict", [False, True])
 def test_strict_permissions(strict):
-    """strict_permissions closes the detours that RabbitMQ leaves open; half messages are protected without it"""
+    """strict_permissions closes the detours that RabbitMQ leaves open; half messages and the secrets of links are protected without it"""
     with kit.cluster(nodes=1, settings={} if strict else {"strict_permissions": "false"}) as cluster:
         admin, ann = Api(cluster.nodes[0]), make_user(cluster.nodes[0], "ann", "policymaker")
         check_forwarding(admin, ann, strict)
-        check_links(admin, ann, strict)
-        check_shovels(admin, ann, strict)
+        check_links(admin, ann)
+        check_shovels(admin, ann)
         check_federation(admin, ann, strict)
         ann.put("/global-parameters/colour", {"value": 1}, expect=401 if strict else 201)
         admin.put("/permissions/%2F/ann", {"configure": ".*", "write": ".*", "read": "^ann"}, expect=204)

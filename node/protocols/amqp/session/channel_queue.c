@@ -113,6 +113,7 @@ static void declare_passive(struct channel *ch, const struct amqp_method *m, str
     bool has_offsets = queue->is_log || amqp_table_find(m->queue_declare.arguments, AMQP_LINK_REPLAYS, &asked);
     if (has_offsets && ch->session->link_id &&
         amqp_table_find(m->queue_declare.arguments, AMQP_LINK_STREAM_END, &asked)) {
+        if (!channel_queue_find(ch, m, name, QUEUE_USE_CONSUME)) return; /* Any client can claim to be a link. */
         bool last_batch = amqp_table_find(m->queue_declare.arguments, AMQP_LINK_LAST_BATCH, &asked);
         channel_question_open(ch, last_batch ? QUESTION_LAST_BATCH : QUESTION_STREAM_END, name, false);
         ch->question.queue = queue->id;
