@@ -101,8 +101,13 @@ def compact(text: str) -> str:
     return f"{len(text) + 1:02x}{text.encode().hex()}"
 
 
-# Kafka's requests that list or describe, with their key, version and body. Each asks for everything, or for the team's objects.
-KAFKA_LISTINGS = {
+ONE, GROUP, PRODUCER = "00000001", short("team.group"), short("team.transaction") + "0000000000000000 0000"
+PARTITION = ONE + short("team.stream") + ONE + "00000000"
+# The requests that other rows send, and those that concern only the client's own connection.
+KAFKA_OTHERS = """Produce Fetch OffsetCommit CreateTopics DeleteTopics AlterConfigs
+    ApiVersions SaslHandshake SaslAuthenticate ConsumerGroupHeartbeat ShareGroupHeartbeat""".split()
+# Kafka's other requests, with their key, version and body. Each asks for everything, or concerns the team's objects.
+KAFKA_REQUESTS = {
     "Metadata": (3, 1, "ffffffff"),
     "ListOffsets": (2, 1, "ffffffff 00000001" + short("team.stream") + "00000001 00000000 ffffffffffffffff"),
     "OffsetFetch": (9, 2, short("team.group") + "ffffffff"),
@@ -117,7 +122,35 @@ KAFKA_LISTINGS = {
     "DescribeProducers": (61, 0, "00 02" + compact("team.stream") + "02 00000000 00 00"),
     "DescribeTransactions": (65, 0, "00 02" + compact("team.transaction") + "00"),
     "ListTransactions": (66, 0, "00 01 01 00"),
+    "FindCoordinator": (10, 0, GROUP),
+    "JoinGroup": (11, 0, GROUP + "00002710" + short("none") + short("consumer") + ONE + short("range") + "00000000"),
+    "Heartbeat": (12, 0, GROUP + ONE + short("none")),
+    "LeaveGroup": (13, 0, GROUP + short("none")),
+    "SyncGroup": (14, 0, GROUP + ONE + short("none") + "00000000"),
+    "DeleteRecords": (21, 0, PARTITION + "0000000000000000 00002710"),
+    "InitProducerId": (22, 0, short("team.transaction") + "00002710"),
+    "AddPartitionsToTxn": (24, 0, PRODUCER + PARTITION),
+    "AddOffsetsToTxn": (25, 0, PRODUCER + GROUP),
+    "EndTxn": (26, 0, PRODUCER + "00"),
+    "TxnOffsetCommit": (28, 0, short("team.transaction") + GROUP + "0000000000000000 0000" + PARTITION + "0000000000000000 ffff"),
+    "CreateAcls": (30, 0, "00000000"),
+    "DeleteAcls": (31, 0, "00000000"),
+    "CreatePartitions": (37, 0, ONE + short("team.stream") + "00000002 ffffffff 00002710 01"),
+    "DeleteGroups": (42, 0, ONE + GROUP),
+    "IncrementalAlterConfigs": (44, 0, ONE + "02" + short("team.stream") + "00000000 01"),
+    "OffsetDelete": (47, 0, GROUP + PARTITION),
 }
+# These requests of other protocols need no row. They concern only their own connection, or what a row's request has opened.
+OWN_AMQP = """connection.* channel.* access.request basic.cancel* basic.ack basic.nack basic.reject basic.recover* basic.park
+    confirm.select tx.*""".split()
+OWN_STOMP = "ACK NACK UNSUBSCRIBE COMMIT ABORT DISCONNECT".split()
+OWN_STREAM = """peer_properties sasl_* tune close heartbeat exchange_command_versions publish delete_publisher credit unsubscribe
+    consumer_update""".split()
+# The commands that read, besides those whose names say so. A command can show only what the routes return.
+COMMANDS = ["browse_messages team.queue", "peek team.queue 1", "explain queue team.queue", "explain message team.exchange k", "trace k",
+            "quorum_status team.queue", "stream_status team.stream", "list_stream_tracking team.stream", "list_user_permissions maker",
+            "list_policies_that_match team.queue", "export_definitions -", "search_messages", "report", "environment", "memory_top",
+            "log_tail", "alarms"]
 
 TABLE = [
     # Vhosts, queues, exchanges and messages: permissions decide, whatever the tag and the protocol.
@@ -146,7 +179,14 @@ TABLE = [
     Row(READ & WRITE, "DELETE /api/bindings/{v}/e/{x}/q/{q}/k", amqp=("queue.unbind", BINDING)),
     Row(READ, "GET /api/stream/{v}/{s}/tracking", stream=("query offset", "{s}")),
     Row(WRITE, "GET /api/stream/{v}/{s}/tracking?type=writer"),
-    Row(READ | WRITE, stream=("query sequence", "{s}")),
+    Row(READ | WRITE, stream=("query publisher sequence", "{s}")),
+    Row(READ | WRITE, stream=("metadata", "{s}")),
+    Row(READ | WRITE, stream=("partitions", "{x}"), succeeds=False),
+    Row(WRITE, stream=("route", "{x}"), succeeds=False),
+    Row(READ, stream=("store offset", "{s}")),
+    Row(READ, stream=("stats", "{s}")),
+    Row(READ, stream=("resolve offset spec", "{s}")),
+    *(Row(READ & WRITE, amqp=(method, {"source": "{x}", "destination": "team.topic"})) for method in ("exchange.bind", "exchange.unbind")),
     Row(READ & WRITE & ADMINISTRATORS, "PUT /api/stream/{v}/{s}/tracking/offsets/nobody", {"offset": 0}, succeeds=False),
     Row(FULL, "PUT /api/stream/super-streams/{v}/{super}", {"partitions": 1}, stream=("create super stream", "{super}"),
         kafka=("create", "{super}")),
@@ -157,7 +197,7 @@ TABLE = [
     Row(READ, kafka=("fetch", "{s}")),
     Row(READ, kafka=("commit", "{s}", "team.group")),
     Row(frozenset(), kafka=("commit", "{s}", "other.group")),
-    *(Row(MEMBERS, kafka=("ask_encoded", *request)) for request in KAFKA_LISTINGS.values()),
+    *(Row(MEMBERS, kafka=("ask_encoded", *request)) for request in KAFKA_REQUESTS.values()),
     Row(MEMBERS, amqp10=("GET", "/queues/{q}")),
     Row(WRITE, amqp10=("send", "/queues/{q}")),
     Row(WRITE, amqp10=("send", "/exchanges/{x}/k")),

@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import fnmatch
 import gzip
 import http.client
 import json
@@ -14,6 +15,7 @@ import subprocess
 import sys
 import typing
 
+import access_table
 import amqp
 import amqp10_kit
 import kit
@@ -23,7 +25,7 @@ import mqtt_kit
 import second_tenant
 import stomp_client
 import stream_client as wire
-from access_table import DEFINITIONS, KAFKA_LISTINGS, NAMES, TABLE, USERS, Row
+from access_table import COMMANDS, DEFINITIONS, NAMES, TABLE, USERS, Row
 from certificates import Authority
 from cluster_node import Node
 from ctl_kit import ctl_output
@@ -36,6 +38,7 @@ from stomp_kit import WebConnection
 ROUTE_TABLE = pathlib.Path(__file__).resolve().parents[2] / "node/http/route_table.c"
 ABSENT = {key: name + "-absent" for key, name in NAMES.items()}
 STREAM_EXISTS, STREAM_VHOST_REFUSED, STREAM_NO_OFFSET = 5, 12, 19
+STREAM_ROUTE, STREAM_PARTITIONS, STREAM_STATS, STREAM_RESOLVE_OFFSET = 24, 25, 28, 31
 MQTT_NOT_AUTHORIZED = 0x87
 
 
@@ -133,7 +136,11 @@ def stream_request(command: str, stream: str) -> tuple[int, bytes]:
         "subscribe": (wire.SUBSCRIBE, b"\1" + name + struct.pack(">HH", 1, 1) + none),
         "declare publisher": (wire.DECLARE_PUBLISHER, b"\1" + wire.text("") + name),
         "query offset": (wire.QUERY_OFFSET, wire.text("name") + name),
-        "query sequence": (wire.SEQUENCE, wire.text("name") + name),
+        "query publisher sequence": (wire.SEQUENCE, wire.text("name") + name),
+        "route": (STREAM_ROUTE, wire.text("k") + name),
+        "partitions": (STREAM_PARTITIONS, name),
+        "stats": (STREAM_STATS, name),
+        "resolve offset spec": (STREAM_RESOLVE_OFFSET, name + struct.pack(">H", 1) + none),
         "create super stream": (wire.CREATE_SUPER_STREAM, name + one + wire.text(stream + "-0") + one + wire.text("0") + none),
         "delete super stream": (wire.DELETE_SUPER_STREAM, name),
     }[command]
@@ -143,7 +150,12 @@ def over_stream(listener: Listener, user: str, row: Row, names: dict[str, str]) 
     command, stream = substitute(row.stream, names)
     with contextlib.closing(wire.Client(listener.host, listener.port, user=user, password=user, vhost=None, tls=listener.tls)) as client:
         code = client.ask(wire.OPEN, wire.text(names["v"]), None)[0]
-        if code == wire.OK and command != "open":
+        if code == wire.OK and command == "metadata":   # Its code follows the stream's name.
+            code = client.ask_plainly(wire.METADATA, struct.pack(">i", 1) + wire.text(stream)).rpartition(stream.encode())[2][1]
+        elif code == wire.OK and command == "store offset":     # It has no response.
+            client.send(wire.STORE_OFFSET, wire.text("name") + wire.text(stream) + bytes(8))
+            code = client.ask(*stream_request("query offset", stream), None)[0]
+        elif code == wire.OK and command != "open":
             code = client.ask(*stream_request(command, stream), None)[0]
     return Outcome(code in (wire.ACCESS_REFUSED, STREAM_VHOST_REFUSED), code in (wire.OK, STREAM_EXISTS, STREAM_NO_OFFSET), str(code))
 
@@ -283,14 +295,15 @@ def test_http() -> None:
 
 # Members of replies that describe the moment, or the position of a Raft group that all tenants share.
 NOT_OF_TENANTS = {"client_port", "Last Log Index", "Last Written", "Last Applied", "Commit Index", "Snapshot Index"}
-# Runs the commands that list or report in one process. The others use the same routes, and print only what they were given.
+# Runs the commands that read in one process, without a vhost and with the first tenant's.
 READING_COMMANDS = """
 import sys
 from ctl import commands, main
-for name in " ".join(commands.FAMILIES.values()).split():
-    if name.startswith("list_") or name.endswith(("status", "totals")) or name in ("report", "search_messages"):
-        print("command", name, flush=True)
-        main.main(["warrenctl", sys.argv[1], name])
+names = [name for name in " ".join(commands.FAMILIES.values()).split() if name.startswith("list_") or name.endswith(("status", "totals"))]
+for line in *names, *sys.argv[2:]:
+    print("command", line, flush=True)
+    for vhost in [], ["--vhost=shop"]:
+        main.main(["warrenctl", sys.argv[1], *line.split(), *vhost])
 """
 
 
@@ -331,7 +344,7 @@ def marks_seen_by(user: str, node: Node, attempts: dict[str, tuple[Attempt, List
             note(f"{getattr(row, protocol)} in {vhost}", received)
             if outcome.succeeded:
                 restore(api, row)
-    run = subprocess.run([sys.executable, "-c", READING_COMMANDS, f"--url=http://{user}:{user}@{node.host}:{node.http_port}"],
+    run = subprocess.run([sys.executable, "-c", READING_COMMANDS, f"--url=http://{user}:{user}@{node.host}:{node.http_port}", *COMMANDS],
                          cwd=ROOT / "ha", capture_output=True, check=True)
     assert run.stdout.count(b"command ") > 30, "the commands have run"
     note("a command", run.stdout + run.stderr)
@@ -397,11 +410,20 @@ def test_leaderless_queues_of_another_tenant() -> None:
         assert vhosts_shown_to("maker") == {"shop"}
 
 
-def test_every_kafka_listing_has_a_row() -> None:
-    """Each Kafka request that lists or describes is in the table of access cases"""
-    text = "".join(path.read_text() for path in (ROOT / "node/formats/kafka").glob("*_messages.c"))
-    served = set(re.findall(r'{KAFKA_API_\w+,[-\d, ]+"((?:List|Describe)\w+)"', text))
-    assert len(served) > 10 and served <= KAFKA_LISTINGS.keys(), f"add to KAFKA_LISTINGS: {served - KAFKA_LISTINGS.keys()}"
+def test_every_request_has_a_row() -> None:
+    """Each request of AMQP 0-9-1, STOMP, the stream protocol and Kafka is in the table of access cases, or is listed as needing none"""
+    def check(files: str, pattern: str, known: list[str]) -> None:
+        served = {name.lower() for path in ROOT.glob(files) for name in re.findall(pattern, path.read_text())}
+        missing = [name for name in served if not any(fnmatch.fnmatch(name, one.lower().replace(" ", "_")) for one in known)]
+        assert len(served) > 8 and not missing, f"add rows to access_table.py for: {missing}"
+
+    def in_rows(protocol: str) -> list[str]:
+        return [getattr(row, protocol)[0] for row in TABLE if getattr(row, protocol)]
+
+    check("node/formats/amqp/method_table.c", r'{AMQP_\w+, "([\w.-]+)", (?:CLIENT|BOTH)', in_rows("amqp") + access_table.OWN_AMQP)
+    check("node/protocols/stomp/input.c", r'{"(\w+)", stomp_on_', in_rows("stomp") + access_table.OWN_STOMP)
+    check("node/protocols/stream/connection.c", r"\[STREAM_(\w+)\] = {", in_rows("stream") + access_table.OWN_STREAM)
+    check("node/formats/kafka/*_messages.c", r'{KAFKA_API_\w+,[-\d, ]+"(\w+)"', [*access_table.KAFKA_REQUESTS, *access_table.KAFKA_OTHERS])
 
 
 def test_every_route_has_a_row() -> None:
