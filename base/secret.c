@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/split.h"
 
 static const char scheme_end[] = "://";
 
@@ -64,6 +65,12 @@ bool secret_is_setting(const char *name, const char *value)
 const char *secret_shown(const char *name, const char *value)
 {
     return secret_is_setting(name, value) ? SECRET_HIDDEN : value;
+}
+
+struct slice secret_shown_user(struct slice user)
+{
+    bool is_token = split_begins(user, "eyJ") && memchr(user.data, '.', user.size); /* That is base64 for `{"`. */
+    return is_token ? slice_str(SECRET_HIDDEN) : user;
 }
 
 /* A word ends at a space, or at a quote without a backslash. */

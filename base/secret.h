@@ -34,4 +34,7 @@ bool secret_is_setting(const char *name, const char *value);
 /* Returns SECRET_HIDDEN for such a value, and otherwise `value`. */
 const char *secret_shown(const char *name, const char *value);
 
+/* Returns SECRET_HIDDEN if a client has given a JSON web token as its user name, and otherwise `user`. */
+struct slice secret_shown_user(struct slice user);
+
 #endif

@@ -171,11 +171,23 @@ static int take_other(struct config *c, const char *name, const char *value, con
     return 0;
 }
 
+/* Returns true for a line such as `cluster.secret: c2VjcmV0=`, whose first `=` is part of a secret. */
+static bool lacks_own_equals(const char *line, const char *equals)
+{
+    char key[CONFIG_TEXT_MAX];
+    line += strspn(line, " \t");
+    size_t size = strcspn(line, " \t=");
+    if (line + size + strspn(line + size, " \t") == equals) return false;
+    snprintf(key, sizeof key, "%.*s", (int)(size - (line[size - 1] == ':')), line);
+    bool is_padding = !strchr(" \t", equals[-1]) && !equals[strspn(equals, "= \t\r\n")];
+    return is_padding || (!strstr(key, "uri") && secret_is_setting(key, equals)); /* A shovel's name may have spaces. */
+}
+
 static int assign(struct config *c, char *line, const char *where, struct err *err)
 {
     char space[32], renamed[CONFIG_TEXT_MAX];
     char *equals = strchr(line, '=');
-    if (!equals || equals == line + strspn(line, " \t"))
+    if (!equals || equals == line + strspn(line, " \t") || lacks_own_equals(line, equals))
         return (int)err_set(err, ERR_FORMAT, "%s: expected `key = value`", where); /* The line may be a password. */
     *equals = '\0';
     char *name = trim(line), *value = unquote(trim(equals + 1));

@@ -1,12 +1,18 @@
 """Secrets stay out of logs and errors, and files that hold them are private."""
 
+import gzip
 import os
 import stat
+import subprocess
+import sys
 
+import amqp
 import kit
+import pytest
 from cluster_kit import data_directory
 from ctl_kit import USAGE, run_warrenctl, warrenctl, warrend
 from http_api import Api
+from places import ROOT
 from ports import free_base_port
 
 MARK = "hunter2"
@@ -24,12 +30,53 @@ def test_url_of_a_failing_auth_service():
         assert MARK not in kit.read_log(node) + warrenctl(node, "environment")
 
 
+def test_secrets_that_stand_alone(tmp_path):
+    """No secret setting is logged, listed, served without a login or bundled, also while its service is down"""
+    down = free_base_port()
+    secrets = ["auth_ldap.dn_lookup_bind.password", "auth_ldap.other_bind.password", "management.oauth_client_secret",
+               "management.oauth_token_endpoint_params.assertion", "anonymous_login_pass", "mqtt.default_pass", "stomp.default_pass",
+               "kafka.default_pass", "ssl_options.password", "config_entry_decoder.passphrase", "cluster.old_secret"]
+    settings = {"log.console.level": "debug", "auth_backends.1": "internal", "auth_backends.2": "ldap", "auth_backends.3": "oauth2",
+                "auth_ldap.servers.1": "127.0.0.1", "auth_ldap.port": down, "auth_ldap.queries.vhost_access": "{constant, true}",
+                "auth_ldap.dn_lookup_attribute": "uid", "auth_ldap.dn_lookup_base": "dc=a", "auth_ldap.dn_lookup_bind.user_dn": "cn=a",
+                "auth_ldap.other_bind.user_dn": "cn=a", "auth_oauth2.resource_server_id": "warren",
+                "auth_oauth2.issuer": f"http://127.0.0.1:{down}", "management.oauth_enabled": "true", "management.oauth_client_id": "page",
+                **{key: f"{MARK}-{key}" for key in secrets}}
+    with kit.cluster(nodes=1, settings=settings) as made:
+        node, = made.nodes
+        shown = [Api(node, "ann", MARK)("GET", "/whoami").body.decode()]
+        kit.wait_for_log(node, "auth ldap_failed")
+        shown += [warrenctl(node, command) for command in ("environment", "report", "status", "command_line_arguments", "os_env")]
+        shown += [node.get(path)[1].decode() for path in ("/api/auth", "/api/config/effective", "/api/overview", "/")]
+        warrenctl(node, "support_bundle", tmp_path / "bundle.tar.gz")
+        shown += [gzip.decompress((tmp_path / "bundle.tar.gz").read_bytes()).decode(), kit.read_log(node)]
+        cluster_secret = (made.dir / "secret").read_text().strip()
+        assert not [line for text in shown for line in text.splitlines() if MARK in line or cluster_secret in line]
+
+
 def test_mistakes_in_the_configuration(tmp_path):
     """An error names the line, but not its secret"""
-    for line in f"default_pass {MARK}", f"ssl_options.key.RSAPrivateKey = {MARK}", f"cluster.listen = amqp://ann:{MARK}@host":
+    for line in (f"default_pass {MARK}", f"default_pass {MARK}=1", f"cluster.secret: {MARK}=", f"aws.secret_key {MARK}==",
+                 f"ssl_options.key.RSAPrivateKey = {MARK}", f"cluster.listen = amqp://ann:{MARK}@host"):
         (tmp_path / "warren.conf").write_text(line + "\n")
         done = warrend("--config", tmp_path / "warren.conf", "--check-config")
         assert done.returncode and b"warren.conf:1" in done.stderr and MARK.encode() not in done.stderr, done.stderr
+
+
+def test_misspelt_option():
+    """The error for an unknown option does not repeat its value"""
+    done = warrend(f"--sett=default_pass={MARK}")
+    assert b"--sett: unknown option" in done.stderr and MARK.encode() not in done.stderr, done.stderr
+
+
+def test_token_as_user_name(node):
+    """A token that a client gives as its user name is neither logged nor listed"""
+    token = f"eyJhbGciOiJIUzI1NiJ9.{MARK}.c2ln"
+    Api(node, token, "")("GET", "/whoami", expect=401)
+    with pytest.raises(amqp.Closed):
+        kit.connect(node, user=token, password="x")
+    kit.wait_for("both refusals", lambda: kit.read_log(node).count("refused_user=***") == 2)
+    assert MARK not in kit.read_log(node) + str(Api(node).get(f"/auth/attempts/{node.name}/source"))
 
 
 def test_warrenctl_repeats_no_secret():
@@ -51,6 +98,12 @@ def test_files_are_private(tmp_path):
         for _ in "new", "replaced":
             warrenctl(node, "export_definitions", tmp_path / "definitions.json")
             assert stat.S_IMODE((tmp_path / "definitions.json").stat().st_mode) == 0o600
+        for words in ("export", "v1.json"), ("definitions", "export", "--file", "v2.json"):
+            for _ in "new", "replaced":
+                subprocess.run([sys.executable, ROOT / "node/http/page/rabbitmqadmin.py", "-H", node.host, "-P", str(node.http_port),
+                                *words], cwd=tmp_path, check=True)
+                assert stat.S_IMODE((tmp_path / words[-1]).stat().st_mode) == 0o600
+                (tmp_path / words[-1]).chmod(0o644)
         kit.terminate(node)
         files = [node.dir / "warren.conf", *(path for path in data_directory(node).rglob("*") if path.is_file() and path.stat().st_size)]
         assert len(files) > 5 and [path for path in files if path.stat().st_mode & 0o077] == []

@@ -17,8 +17,8 @@ RULES: list[tuple[str, str | typing.Callable[[re.Match[str]], str]]] = [
     (r"\b(bearer|basic) +[\w+/=.~-]{8,}", rf"\1 {HIDDEN}"),
     (rf"((?:{SECRET_WORDS})[\w.-]{{0,64}}\\?\"?(?: *= *|: *(?=\\?\")))(?:\\\".*|\"(?:\\.|[^\"\\])*\"?|\S+)", rf"\1{HIDDEN}"),
     (r"(login of user ').*", rf"\1{HIDDEN}' failed"),     # A refused name is often a password in the wrong field.
-    # Audit lines repeat the values of parameters.
-    (r"\b(value|definition|arguments)=(?:\"(?:\\.|[^\"\\])*\"?|\S+)", rf"\1={HIDDEN}"),
+    # The same holds for refused_user. Audit lines repeat the values of parameters.
+    (r"\b(refused_user|value|definition|arguments)=(?:\"(?:\\.|[^\"\\])*\"?|\S+)", rf"\1={HIDDEN}"),
 ]
 PATTERNS = [(re.compile(pattern, re.IGNORECASE | re.DOTALL), replacement) for pattern, replacement in RULES]
 # Parameters can have any content, so only the texts under these keys are kept.

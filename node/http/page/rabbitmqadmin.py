@@ -405,6 +405,14 @@ def do_publish(options, words):
     say(options, "Message published")
 
 
+def write_private(path: str, content: bytes) -> None:
+    """Writes a file that only its owner can read. It may also be a device or a pipe, such as /dev/stdout, whose mode stays."""
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | getattr(os, "O_BINARY", 0), 0o600), "wb") as file:
+        if os.path.isfile(path):
+            os.chmod(path, 0o600)
+        file.write(content)
+
+
 def do_get(options, words):
     given = {"count": "1", "ackmode": "ack_requeue_true", "encoding": "auto", **pairs(words)}
     file = given.pop("payload_file", None)
@@ -417,8 +425,7 @@ def do_get(options, words):
         return
     for message in messages[:1]:
         text = message["payload"]
-        with open(file, "wb") as out:
-            out.write(base64.b64decode(text) if message["payload_encoding"] == "base64" else text.encode())
+        write_private(file, base64.b64decode(text) if message["payload_encoding"] == "base64" else text.encode())
     say(options, f"Message payload written to {file}" if messages else "No items")
 
 
@@ -443,8 +450,7 @@ def definitions_path(options):
 def do_export(options, words):
     if len(words) != 1:
         raise Problem("usage: export FILE")
-    with open(words[0], "w", encoding="utf-8") as out:
-        json.dump(ask(options, "GET", definitions_path(options)), out)
+    write_private(words[0], json.dumps(ask(options, "GET", definitions_path(options))).encode())
     say(options, f'Exported definitions for {options.host} to "{words[0]}"')
 
 
@@ -1142,8 +1148,7 @@ def exports(path: str) -> Handler:
         if values.get("stdout") or values["file"] == "-":
             print(json.dumps(definitions))
             return
-        with open(values["file"], "w", encoding="utf-8") as file:
-            json.dump(definitions, file)
+        write_private(values["file"], json.dumps(definitions).encode())
     return handler
 
 

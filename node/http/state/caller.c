@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
+#include "base/secret.h"
 #include "node/access/auth/scopes.h"
 #include "node/formats/json/base64.h"
 #include "node/formats/json/json_amqp.h"
@@ -56,11 +57,11 @@ static bool check(struct request *r, const char *user, const char *password, str
         return false;
     }
     bool fits = api_session_authenticate(r, &given, is_local(r), identity, has);
-    char *name = mem_slice_dup(fits ? buf_slice(&identity->user) : given.user);
+    char *name = mem_slice_dup(fits ? buf_slice(&identity->user) : secret_shown_user(given.user));
     r->refused_after_ms = logins_note(r->http, address_of(r), name, fits);
     if (!fits)
         logger_printf(node_settings(r->http->params.node)->logger, LOG_WARN, -1,
-                      "auth http_login_refused source=\"%.*s\" user=%.*s", SLICE_ARG(request_actor(r).address),
+                      "auth http_login_refused source=\"%.*s\" refused_user=%.*s", SLICE_ARG(request_actor(r).address),
                       TOPOLOGY_NAME_MAX, name);
     mem_free(name);
     return fits;
@@ -240,9 +241,8 @@ static bool owner_names_realm(const struct request *r, enum auth_backend_kind re
 
 bool caller_owns(const struct request *r, const json_t *item)
 {
-    const json_t *realm = json_object_get(item, "auth_backend"); /* Nodes of earlier versions do not say. */
     return slice_is(slice_json(json_object_get(item, "user")), r->caller.user) &&
-           (!realm || slice_is(slice_json(realm), auth_realm_name(access_realm(&r->caller.identity))));
+           slice_is(slice_json(json_object_get(item, "auth_backend")), auth_realm_name(access_realm(&r->caller.identity)));
 }
 
 struct slice caller_link_owner(struct request *r)

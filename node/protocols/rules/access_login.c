@@ -1,6 +1,7 @@
 /* From the choice of a SASL mechanism to an open connection. */
 #include <strings.h>
 
+#include "base/secret.h"
 #include "node/access/auth/scopes.h"
 #include "node/access/auth/scram.h"
 #include "node/access/auth/token.h"
@@ -101,6 +102,7 @@ static enum rule_result refuse_login(struct principal *p, enum auth_word reply, 
         p->needs_backend = false;
         return RULE_WAIT;
     }
+    user = secret_shown_user(user);
     rule_refuse(refusal, REFUSED_ACCESS, "login of user '%.*s' failed", SLICE_ARG(user));
     if (reply == AUTH_FAILED) refusal_mark_undecided(refusal);
     enum rule_result result = access_when_current(p, RULE_REFUSED);
@@ -226,6 +228,7 @@ static bool is_refused_by_site(const struct principal *p, struct refusal *refusa
 /* The bound keeps room in the log line for the reason. */
 void access_note_refused_user(struct principal *p, struct slice user)
 {
+    user = secret_shown_user(user);
     buf_set(&p->refused_user, slice_of(user.data, user.size < TOPOLOGY_NAME_MAX ? user.size : TOPOLOGY_NAME_MAX));
 }
 
@@ -240,7 +243,7 @@ enum rule_result access_login(struct principal *p, const struct credentials *cre
     enum rule_result result = access_authenticate(p, credentials, refusal);
     if (result != RULE_REFUSED) buf_close(&p->refused_user);
     if (result == RULE_DONE) count_attempt(p, access_user(p), true);
-    if (result == RULE_REFUSED) *delay_ms = count_attempt(p, credentials->user, false);
+    if (result == RULE_REFUSED) *delay_ms = count_attempt(p, secret_shown_user(credentials->user), false);
     return result;
 }
 

@@ -275,10 +275,15 @@ static void note_end(const struct connection *c)
     if (!c->session) return;
     session_info(c->session, &info);
     if (c->hidden || (!info.received_frames && !*info.ended)) return;
-    struct slice user = info.user.size ? info.user : buf_slice(&conn_of(c->session)->principal->refused_user);
-    logger_printf(c->shard->settings->logger, *info.ended ? LOG_WARN : LOG_INFO, c->shard->id,
-                  "connection closed peer=\"%s\" user=%.*s reason=\"%s\"", info.peer, SLICE_ARG(user),
-                  without_quotes(*info.ended ? info.ended : "closed by the client", reason, sizeof reason));
+    /* A refused name may be a password in the wrong field, so it has a field of its own, which support bundles omit. */
+    struct slice refused = buf_slice(&conn_of(c->session)->principal->refused_user);
+    const char *why = without_quotes(*info.ended ? info.ended : "closed by the client", reason, sizeof reason);
+    if (refused.size && !info.user.size)
+        logger_printf(c->shard->settings->logger, LOG_WARN, c->shard->id,
+                      "connection closed peer=\"%s\" refused_user=%.*s reason=\"%s\"", info.peer, SLICE_ARG(refused), why);
+    else
+        logger_printf(c->shard->settings->logger, *info.ended ? LOG_WARN : LOG_INFO, c->shard->id,
+                      "connection closed peer=\"%s\" user=%.*s reason=\"%s\"", info.peer, SLICE_ARG(info.user), why);
 }
 
 static enum shard_counted_as counted_as(const struct connection *c, const struct session_info *info)

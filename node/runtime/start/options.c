@@ -95,7 +95,7 @@ static int usage(const char *word)
 
 static int wrong_option(const char *option, bool known)
 {
-    fprintf(stderr, "warrend: %s: %s\nTry: warrend --help\n", option,
+    fprintf(stderr, "warrend: %.*s: %s\nTry: warrend --help\n", (int)strcspn(option, "="), option, /* A secret may follow. */
             known ? "this option requires a value" : "unknown option");
     return EXIT_USAGE;
 }
