@@ -6,7 +6,7 @@ import kit
 import places
 from ctl_kit import Ctl
 from http_api import Api
-from link_kit import shovel_queues, wait_state
+from link_kit import keys_bound, publish_direct, shovel, shovel_queues, wait_state
 
 PAGES = {"ini": "docs/operate/links.md", "erlang": "node/sites/links/shovel/README.md"}
 BOTH_FORMS = """
@@ -51,6 +51,33 @@ def test_examples_of_the_manual() -> None:
             with kit.connected(node) as connection:
                 kit.publish(connection, source, [b"moved"])
                 assert kit.bodies_of(kit.consume(connection, destination, 1)) == [b"moved"], destination
+
+
+def test_ending_by_itself() -> None:
+    """A shovel from an exchange keeps its backlog through a restart, and its queue is deleted for good when it has ended"""
+    ends = {"counted": {"src-delete-after": 2, "dest-uri": "amqp:///far"}, "timed": {"src-delete-after-duration": 1, "dest-uri": "amqp://"}}
+    settings = {f"shovel.{name}.{key}": value for name, own in ends.items() for key, value in {
+        "src-uri": "amqp://", "src-exchange": "amq.direct", "src-exchange-key": name, "dest-queue": "out", **own}.items()}
+    with kit.cluster(nodes=1, settings=settings) as made:
+        node = made.nodes[0]
+        api = Api(node)
+
+        def wait_for_end(name: str) -> None:
+            kit.wait_for(f"the end of {name}", lambda: "delete-after" in str(shovel(api, name).get("reason")))
+            kit.wait_for("its queue to be deleted", lambda: not any(name in queue for queue in shovel_queues(node)))
+
+        wait_for_end("timed")
+        kit.wait_for("the binding", lambda: keys_bound(node) == ["counted"])
+        for body in b"one", b"two", b"beyond the count":
+            publish_direct(node, "counted", body)
+        kit.restart(made, node)
+        api.put("/vhosts/far")
+        wait_for_end("counted")
+        kit.restart(made, node)
+        for name in ends:
+            wait_for_end(name)
+        got = api.post("/queues/far/out/get", {"count": 9, "ackmode": "ack_requeue_false", "encoding": "auto"}).json
+        assert [one["payload"] for one in got] == ["one", "two"]
 
 
 def test_on_some_nodes() -> None:

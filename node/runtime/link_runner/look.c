@@ -60,11 +60,11 @@ static void make_plans(struct runner *r, const struct topology *t)
     mark_held_links(&r->dynamic, hold);
     for (size_t i = 0; i < r->fixed.count; i++)
         r->fixed.items[i].hold = restored_links_static_hold_reason(t, r->remote_links, slice_str(r->fixed.items[i].text));
+    progress_load(&r->dynamic, t);
+    progress_load(&r->fixed, t);
     sources_name_queues(&r->dynamic, r->cluster.id);
     sources_name_queues(&r->fixed, r->cluster.id);
     r->statics_listed = static_shovels_read(t, r->settings->node, &r->fixed);
-    progress_load(&r->dynamic, t);
-    progress_load(&r->fixed, t);
     sources_read(&r->sources, t);
     plan_close(&r->cleanup_tasks);
     sources_plan_cleanups(&r->sources, PLAN_SHOVEL, &r->dynamic, &r->cleanup_tasks);

@@ -23,6 +23,7 @@ struct plan_item {
     uint64_t nodes;  /* that can run it, a bit each */
     const char *hold; /* A static text that says why it must not connect (restored_links.h), or NULL. */
     uint8_t privilege; /* enum link_privilege */
+    bool has_ended;  /* A static shovel has reached its src-delete-after, or the task cleans up after such a shovel. */
     bool is_cleanup; /* It is no link, but a task that removes what one has left behind (sources.h, former_links.h). */
 };
 

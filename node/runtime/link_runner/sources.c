@@ -64,15 +64,17 @@ static bool read_definition(struct shovel_definition *d, const struct plan_item 
     return !code;
 }
 
-/* A static shovel that ends by itself stays in the configuration, so nothing would ever delete its queue. */
-static bool needs_queue(const struct plan_item *shovel)
+/* Sets `has_ended`, too. */
+static bool needs_queue(struct plan_item *shovel)
 {
     struct shovel_definition d;
+    struct shovel_progress progress;
     /* Most are decided without parsing. */
     if (!strstr(shovel->text, "\"src-exchange\"") && !strstr(shovel->text, "\"src-declarations\"")) return false;
     if (!read_definition(&d, shovel)) return false;
-    bool ends = d.delete_after != SHOVEL_NEVER || d.delete_after_duration_s;
-    bool needed = d.src_exchange && !(ends && shovel->kind == PLAN_STATIC_SHOVEL);
+    shovel_progress_read(&progress, shovel->progress, &d);
+    shovel->has_ended = d.src_exchange && shovel->kind == PLAN_STATIC_SHOVEL && !progress.remaining;
+    bool needed = d.src_exchange && !shovel->has_ended;
     shovel_definition_close(&d);
     return needed;
 }
@@ -81,11 +83,12 @@ void sources_name_queues(struct plan *p, const char *cluster_id)
 {
     for (size_t i = 0; i < p->count && *cluster_id; i++) {
         struct plan_item *item = &p->items[i];
-        if (!plan_is_shovel(item) || (!item->queue && !needs_queue(item))) continue;
+        mem_free(item->queue); /* A static shovel outlives a restore or a promotion, which changes the ID. */
+        item->queue = NULL;
+        if (!plan_is_shovel(item) || !needs_queue(item)) continue;
         struct buf name = {0};
         buf_printf(&name, "shovel: %s -> %s-%016llx", strlen(item->name) <= NAME_IN_QUEUE_MAX ? item->name : "",
                    cluster_id, (unsigned long long)plan_item_hash(item));
-        mem_free(item->queue); /* A static shovel outlives a restore or a promotion, which changes the ID. */
         item->queue = mem_strndup((const char *)name.data, name.size);
         buf_close(&name);
     }
@@ -253,15 +256,17 @@ void sources_plan_cleanups(const struct sources *s, enum plan_kind kind, const s
         if (json_is_true(json_object_get(record, "static")) != (kind == PLAN_STATIC_SHOVEL)) continue;
         bool is_abandoned = json_object_get(record, SHOVEL_SOURCES_ABANDONED) != NULL;
         const struct plan_item *shovel = is_abandoned ? NULL : shovel_of(record, kind, shovels);
-        enum binding_state state = shovel ? binding_state_of(record, shovel) : BINDING_OUTDATED;
+        bool keeps_queue = shovel && !shovel->has_ended;
+        enum binding_state state = keeps_queue ? binding_state_of(record, shovel) : BINDING_OUTDATED;
         if (state == BINDING_NEEDED) continue;
-        json_t *task = shovel ? json_deep_copy(record) : without_binding(record);
+        json_t *task = keeps_queue ? json_deep_copy(record) : without_binding(record);
         if (state == BINDING_MOVED) json_object_set_new(task, "needed_at", source_uris(shovel));
         char *text = text_of(task);
         struct plan_item *item = plan_add(tasks, kind, json_text(record, "vhost"), json_text(record, "name"),
                                           slice_str(""), slice_str(text), 0);
         plan_set_entry(item, item_name);
         item->is_cleanup = true;
+        item->has_ended = shovel && shovel->has_ended;
         item->privilege = (uint8_t)json_integer_value(json_object_get(record, RECORD_PRIVILEGE));
         item->nodes = shovel ? shovel->nodes : UINT64_MAX;
         free(text);

@@ -24,7 +24,8 @@ struct sources {
 void sources_read(struct sources *s, const struct topology *t);
 void sources_close(struct sources *s);
 
-/* Sets `queue` of each shovel from an exchange, unless `cluster_id` is empty. */
+/* Sets `queue` of each shovel from an exchange, unless `cluster_id` is empty. A static shovel that has ended by itself
+ * stays in the configuration, so it gets `has_ended` instead, and counts as deleted. The progress must be loaded. */
 void sources_name_queues(struct plan *p, const char *cluster_id);
 
 /* Returns a new object with the records that `shovel` needs and that are not stored, by item name. Each is the text to

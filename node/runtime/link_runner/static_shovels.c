@@ -84,7 +84,7 @@ void static_shovels_spare(const struct topology *t, struct plan *tasks)
         json_t *names = names_of(t, member);
         for (size_t i = tasks->count; i-- > 0;) {
             const struct plan_item *task = &tasks->items[i];
-            if (task->kind != PLAN_STATIC_SHOVEL || !json_object_get(names, task->name)) continue;
+            if (task->kind != PLAN_STATIC_SHOVEL || task->has_ended || !json_object_get(names, task->name)) continue;
             if (sources_task_deletes(task) && !sources_task_is_abandoned(task)) plan_remove(tasks, i);
         }
         json_decref(names);

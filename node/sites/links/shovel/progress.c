@@ -172,7 +172,8 @@ void shovel_progress_read(struct shovel_progress *p, const char *text, const str
     *p = (struct shovel_progress){.serial = (uint64_t)json_integer_value(json_object_get(o, "serial")),
                                   .remaining = PROGRESS_UNLIMITED};
     if (o && json_integer_value(json_object_get(o, "route")) == route_of(d)) {
-        read_part(o, "limit", limit_of(d), "remaining", &p->remaining);
+        bool has_same_duration = number_of(o, "duration") == d->delete_after_duration_s;
+        if (d->delete_after != SHOVEL_NEVER || has_same_duration) read_part(o, "limit", limit_of(d), "remaining", &p->remaining);
         read_part(o, "duration", d->delete_after_duration_s, "ends", &p->ends_ms);
         read_part(o, "duration", d->delete_after_duration_s, "backup", &p->backup_ms);
         p->clock_id = (uint64_t)json_integer_value(json_object_get(o, "clock"));

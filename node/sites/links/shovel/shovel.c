@@ -636,7 +636,8 @@ static struct shovel_progress progress_of(const struct shovel *s)
 {
     struct shovel_progress p = {
         .serial = s->saved.serial + 1, .remaining = s->remaining_settled, .ends_ms = s->ends_ms};
-    if (s->definition.delete_after == SHOVEL_NEVER) p.remaining = PROGRESS_UNLIMITED;
+    /* A static shovel stays in the configuration, so only its progress can say that its duration has ended it. */
+    if (s->definition.delete_after == SHOVEL_NEVER && (p.remaining || !s->is_static)) p.remaining = PROGRESS_UNLIMITED;
     uint64_t confirmed = p.remaining == PROGRESS_UNLIMITED ? 0 : relay_settleable(&s->bridge.relay);
     p.remaining -= confirmed < p.remaining ? confirmed : p.remaining;
     p.has_offset = bridge_stream_offset(&s->bridge, &p.offset);
