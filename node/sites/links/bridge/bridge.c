@@ -240,6 +240,7 @@ void bridge_turn(struct bridge *l, uint64_t now_ms)
     if (bridge_is_running(l)) bridge_steer_dest(l);
     if (bridge_is_running(l)) {
         bool held_up = client_is_full(l->ends[BRIDGE_DEST].client) || relay_is_refused(&l->relay);
+        held_up |= undeliverable_has_probe(&l->relay.undeliverable);
         l->state = held_up ? BRIDGE_FLOW : BRIDGE_RUNNING;
     }
     bridge_look(l);

@@ -100,6 +100,7 @@ struct bridge {
     bool failed;                /* The next turn disconnects. */
     bool source_fine;           /* Only the destination has failed. */
     bool taking;                /* The type may consume from the present connection to the source. */
+    bool delivered_was_counted; /* as in struct delivery, for the message in hand */
     bool source_counts_returns; /* towards its delivery limit */
     uint64_t reconnect_ms;      /* BRIDGE_NEVER: do not reconnect */
     uint64_t now_ms, restart_at_ms;

@@ -1,6 +1,8 @@
 /* A link's messages: from the source's consumer through the relay to the destination. */
 #include <stdio.h>
 
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "node/sites/links/bridge/bridge_internal.h"
 #include "node/sites/links/bridge/retry_key.h"
 
@@ -66,7 +68,8 @@ static void steer_consumer(struct bridge *l)
     }
     /* The first look tells whether the source is a stream, and whether it is still the same one. */
     bool awaits_look = l->stream.kind != STREAM_NO && l->looks_open && !l->looked;
-    if (s->state == SUBSCRIPTION_WANTED && (awaits_look || relay_has_probe(&l->relay))) return;
+    bool has_probe = relay_has_probe(&l->relay) || undeliverable_has_probe(&l->relay.undeliverable);
+    if (s->state == SUBSCRIPTION_WANTED && (awaits_look || has_probe)) return;
     uint8_t before = s->state;
     subscription_turn(s, source_of(l), BRIDGE_CHANNEL, &l->stream, relay_pending(&l->relay) + set_aside, l->now_ms);
     if (s->state != before) l->aside_counted = l->relay.undeliverable.total;
@@ -159,11 +162,22 @@ static bool confirm_stream(struct bridge *l, struct slice identity)
     return false;
 }
 
+/* Only the queues that can have a delivery limit add this header. */
+static bool was_counted(const struct bridge *l, const struct client_event *e)
+{
+    struct amqp_properties_brief brief;
+    int64_t count = 0;
+    if (!l->source_counts_returns || client_is_amqp10(source_of(l)) || !e->method->basic_deliver.redelivered) return false;
+    if (!amqp_properties_brief(e->properties, &brief)) amqp_table_find_integer(brief.headers, "x-delivery-count", &count);
+    return count > 0;
+}
+
 /* Returns false if the link's type must not get the delivery. */
 static bool check_delivery(struct bridge *l, const struct client_event *e)
 {
     l->delivered = client_is_amqp10(source_of(l)) ? stream_source_fingerprint_amqp10(&l->stream, e)
                                                   : stream_source_fingerprint(&l->stream, e);
+    l->delivered_was_counted = was_counted(l, e);
     if (bridge_has_lost_delivery(l)) return false;
     if (!bridge_may_forward(l)) return true;
     enum stream_delivery kind = stream_source_check(&l->stream, l->delivered);
@@ -206,7 +220,7 @@ static struct delivery take_delivery(struct bridge *l, uint64_t tag)
     CHECK(bridge_may_forward(l));
     if (l->delivered.next_offset) stream_source_advance(&l->stream, l->delivered.next_offset);
     if (l->delivered.next_offset >= l->stream.newest.next_offset) l->stream.newest = l->delivered;
-    return (struct delivery){tag, l->delivered.next_offset};
+    return (struct delivery){tag, l->delivered.next_offset, l->delivered_was_counted};
 }
 
 void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_method *publish, struct slice properties,

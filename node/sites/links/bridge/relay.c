@@ -134,7 +134,8 @@ void relay_forget_source(struct relay *r, bool keep_probe)
     if (kept) oldest->delivery.tag = 0;
     for (uint64_t place = r->first + kept; place < r->next; place++)
         held_message_destroy(relay_release(r, relay_entry(r, place)));
-    undeliverable_close(&r->undeliverable);
+    if (keep_probe) undeliverable_keep_probe(&r->undeliverable);
+    else undeliverable_close(&r->undeliverable);
     r->next = r->first + kept;
     r->send_at = r->first;
     r->singly_until = 0;

@@ -39,6 +39,29 @@ void undeliverable_close(struct undeliverable *u)
     *u = closed;
 }
 
+void undeliverable_keep_probe(struct undeliverable *u)
+{
+    struct undeliverable_item **at = &u->first;
+    while (*at && !(*at)->delivery.was_counted) at = &(*at)->next;
+    struct undeliverable_item *probe = *at;
+    uint64_t bytes = probe && probe->message ? bytes_of(probe) : 0;
+    if (probe) *at = probe->next;
+    u->bytes -= bytes;
+    undeliverable_close(u);
+    if (!probe) return;
+    probe->next = NULL;
+    probe->delivery.tag = 0;
+    u->first = u->last = probe;
+    u->count = 1;
+    u->bytes = bytes;
+    u->backoff_ms = UNDELIVERABLE_RETRY_MIN_MS;
+}
+
+bool undeliverable_has_probe(const struct undeliverable *u)
+{
+    return u->first && !u->first->delivery.tag;
+}
+
 void undeliverable_add(struct undeliverable *u, struct delivery delivery, struct held_message *message,
                        enum undeliverable_cause cause, const char *reason, uint64_t now_ms)
 {
@@ -67,6 +90,7 @@ void undeliverable_add(struct undeliverable *u, struct delivery delivery, struct
 uint64_t undeliverable_park_ms(const struct undeliverable *u)
 {
     if (!u->first || u->first->delivery.next_offset || (u->in_flight && !u->tried)) return UINT64_MAX;
+    if (undeliverable_has_probe(u)) return UINT64_MAX;
     return u->first->since_ms + UNDELIVERABLE_PARK_MS;
 }
 
@@ -148,7 +172,7 @@ bool undeliverable_event(struct undeliverable *u, const struct client_event *e, 
     *cursor(u) = item->next;
     if (u->last == item) u->last = u->tried;
     item_destroy(u, item);
-    return true;
+    return *tag != 0;
 }
 
 void undeliverable_forget_dest(struct undeliverable *u)

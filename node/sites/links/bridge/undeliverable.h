@@ -23,6 +23,7 @@ enum {
 struct delivery {
     uint64_t tag;
     uint64_t next_offset; /* its offset in a stream, plus one; 0: it has none */
+    bool was_counted;     /* The source has counted an earlier return of the message, so it may have a delivery limit. */
 };
 
 enum undeliverable_cause {
@@ -50,6 +51,11 @@ struct undeliverable {
 /* Forgets all messages, because the source's connection has ended. Keeps `total`, `parked` and `reason`. */
 void undeliverable_close(struct undeliverable *u);
 
+/* The same, but the oldest message whose returns the source counts stays as a probe, with the delivery tag 0. The link
+ * must not consume while it has a probe, because each consumer timeout would bring the original nearer to its limit. */
+void undeliverable_keep_probe(struct undeliverable *u);
+bool undeliverable_has_probe(const struct undeliverable *u);
+
 /* Sets a message aside and takes it over. `message` is NULL if there is nothing to retry. */
 void undeliverable_add(struct undeliverable *u, struct delivery delivery, struct held_message *message,
                        enum undeliverable_cause cause, const char *reason, uint64_t now_ms);
@@ -66,7 +72,8 @@ void undeliverable_retry(struct undeliverable *u, struct client *dest, uint16_t 
                          bool is_idle, uint64_t now_ms);
 /* Returns true while a message with the cause UNDELIVERABLE_FATAL is being retried. */
 bool undeliverable_expects_close(const struct undeliverable *u);
-/* Takes an event of the retry channel. Returns true if a message is delivered; the caller then acknowledges `*tag`. */
+/* Takes an event of the retry channel. Returns true if a message is delivered; the caller then acknowledges `*tag`.
+ * A probe has nothing to acknowledge. */
 bool undeliverable_event(struct undeliverable *u, const struct client_event *e, uint64_t *tag);
 /* The destination's connection has ended. */
 void undeliverable_forget_dest(struct undeliverable *u);
