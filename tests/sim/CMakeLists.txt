@@ -32,7 +32,7 @@ target_sources(warren-sim PRIVATE swarm/full_rebuild.c swarm/held_queue.c swarm/
 target_link_libraries(warren-sim sim_swarm sim_cluster)
 
 # The shipped salvage, without its parts that need node/runtime/shard.
-set(salvage_sources commands.c dead_letters.c evidence.c files.c fingerprint.c groups.c half.c kafka.c log.c mqtt.c)
+set(salvage_sources aborts.c commands.c dead_letters.c evidence.c files.c fingerprint.c groups.c half.c kafka.c log.c mqtt.c)
 list(TRANSFORM salvage_sources PREPEND ${PROJECT_SOURCE_DIR}/node/runtime/recovery/salvage_)
 target_sources(warren-sim PRIVATE swarm/salvage.c swarm/salvage_expectations.c ${salvage_sources})
 target_link_libraries(warren-sim node_formats_json)

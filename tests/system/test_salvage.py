@@ -7,6 +7,7 @@ import time
 import pytest
 from confluent_kafka import Producer
 
+import amqp
 import kafka_kit
 import kit
 import stream_client
@@ -308,6 +309,37 @@ def test_kafka_behind_a_hole():
         assert [one.value() for one in kafka_kit.read(cluster.kafka, "orders", 4)] == [b"0", b"1", b"2", b"3"]
         offset = kafka_kit.committed(cluster.kafka, "billing", "orders")[0]
         assert kafka_kit.read(cluster.kafka, "orders", 1, offset=offset)[0].value() in (b"1", b"2")
+
+
+@pytest.mark.parametrize("groups", [1, 2])
+def test_failed_commits_behind_a_hole(groups):
+    """A commit that its coordinator or a participant has refused stores nothing, and the commits around it stay whole"""
+    def commit(connection, body, *queues):
+        for queue in queues:
+            connection.publish(1, "", queue, body)
+        connection.call(1, "tx.commit")
+
+    with single_node(**{"cluster.groups": groups}) as (cluster, node, _):
+        queues = "first", "second"
+        for queue in queues:
+            fill_entries(node, queue, [f"lost in {queue}".encode()])
+        fill_entries(node, "full", [b"only"], arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+        for queue in queues:
+            with kit.connected(node) as connection:
+                connection.call(1, "tx.select")
+                commit(connection, b"committed", queue)
+                with pytest.raises(amqp.ChannelClosed):
+                    commit(connection, b"refused", queue, "full")
+        for queue in queues:
+            fill_entries(node, queue, [b"last"])
+        kit.terminate(node)
+        for queue in queues:
+            zero(node, f"lost in {queue}".encode(), 8)
+        salvage(node)
+        kit.start(cluster, node)
+        for queue in queues:
+            check_holds(node, queue, [b"committed", b"last"])
+        check_holds(node, "full", [b"only"])
 
 
 def test_kafka_transactions_around_a_hole():

@@ -171,6 +171,8 @@ void commit_take_reply(struct backend_channel *c, bool is_accepted)
     commit->is_refused |= !is_accepted;
     if (--commit->awaited) return;
     if (commit->is_refused) {
+        /* The coordinator has aborted by itself, but a salvage can learn that only from a command in its log. */
+        if (commit->step == STEP_DECIDE) channel_port_or_null(c, commit->coordinator)->share.exists = true;
         send_outcome(c, TRANSACTION_OP_ABORT);
     } else if (commit->must_repeat) {
         begin(c);

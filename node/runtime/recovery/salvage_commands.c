@@ -53,13 +53,17 @@ static void visit_commands(void *arg, struct slice bytes)
     for (struct command c; chunk_cursor_next(&cursor, &c);) v->visit(v->arg, &c);
 }
 
+void salvage_visit_chunks(const struct log_remains *remains, void (*visit)(void *arg, struct slice chunk), void *arg)
+{
+    struct buf fragments = {0};
+    for (size_t at = 0; at < remains->count; at++) visit_chunks(remains, at, &fragments, visit, arg);
+    buf_close(&fragments);
+}
+
 void salvage_visit_commands(const struct log_remains *remains, void (*visit)(void *arg, const struct command *c),
                             void *arg)
 {
-    struct buf fragments = {0};
-    for (size_t at = 0; at < remains->count; at++)
-        visit_chunks(remains, at, &fragments, visit_commands, &(struct command_visitor){visit, arg});
-    buf_close(&fragments);
+    salvage_visit_chunks(remains, visit_commands, &(struct command_visitor){visit, arg});
 }
 
 /* --- the filters --- */
@@ -188,7 +192,7 @@ static void filter_chunk(void *arg, struct slice chunk)
     for (struct command c; chunk_cursor_next(&cursor, &c);) {
         if (filter == SALVAGE_DEFINITIONS) copy_command(&w, &c);
         else if (filter == SALVAGE_SESSIONS) filter_session_command(&w, &c);
-        else filter_queue_command(f, &w, &c);
+        else if (!salvage_was_aborted(f->salvage, decoded.port, c.number)) filter_queue_command(f, &w, &c);
     }
     if (needs_port && !chunk_writer_empty(&w)) command_close_encode(&w, false);
     salvage_finish_chunk(&w, f->chunks);

@@ -114,6 +114,7 @@ void evidence_collect(struct salvage *s, uint32_t group, size_t first, struct lo
     CHECK(!s->evidence);
     s->evidence = mem_zalloc(sizeof *s->evidence);
     count_routed(s, group, first);
+    salvage_find_aborts(s, group, first);
     if (salvaged_state_open(&w.state, s, group, log) &&
         !queue_machine_walk_records(w.state.queues, note_record, &w, &err)) {
         for (uint64_t cursor = 0; queue_machine_next(w.state.queues, &cursor, &queue);)
@@ -131,6 +132,7 @@ void evidence_close(struct salvage *s)
     struct evidence *e = s->evidence;
     struct map_u64 *maps[] = {&e->commits, &e->dead_letters, &e->pending, &e->queues, &e->transactions};
     for (size_t i = 0; i < sizeof maps / sizeof *maps; i++) salvage_free_map(maps[i]);
+    map_u64_close(&e->aborted);
     chunk_writer_close(&e->kafka_outcomes);
     buf_close(&e->kafka_batches);
     mem_free(e);

@@ -24,6 +24,7 @@ struct evidence {
     struct map_u64 pending;               /* the fingerprints of messages that had left their queues before the gap */
     struct map_u64 queues;                /* the IDs of those that existed then, and can thus be told by their names */
     struct map_u64 transactions;          /* salvage_half.c */
+    struct map_u64 aborted;               /* salvage_aborts.c: a set of commands */
     struct chunk_writer kafka_outcomes;   /* salvage_kafka.c: a control batch for the transactions that were open */
     struct buf kafka_batches;             /* a byte for each transactional batch, which says whether it is kept */
     size_t next_kafka_batch;
@@ -57,6 +58,13 @@ bool salvaged_state_open(struct salvaged_state *state, struct salvage *s, uint32
 struct slice salvaged_state_read(struct salvaged_state *state, struct slice resident, struct location where);
 /* Frees the state. */
 void salvaged_state_close(struct salvaged_state *state);
+
+/* --- salvage_aborts.c --- */
+
+/* Finds the commands of failed commits in the group's remains from `first` on. */
+void salvage_find_aborts(struct salvage *s, uint32_t group, size_t first);
+/* Returns true if the port's command with this number was one of those. */
+bool salvage_was_aborted(const struct salvage *s, uint64_t port, uint64_t number);
 
 /* --- salvage_half.c --- */
 

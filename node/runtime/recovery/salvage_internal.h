@@ -112,6 +112,8 @@ void salvage_encode_preparation(const struct salvage *s, uint32_t group, struct 
  * the beginning of a large chunk from one entry to the next. */
 void salvage_filter_entry(struct salvage *s, uint32_t group, size_t at, enum salvage_filter filter,
                           struct buf *fragments, struct buf *chunks);
+/* Calls `visit` for each whole chunk of the remains. */
+void salvage_visit_chunks(const struct log_remains *remains, void (*visit)(void *arg, struct slice chunk), void *arg);
 /* Calls `visit` for each command of the remains. */
 void salvage_visit_commands(const struct log_remains *remains, void (*visit)(void *arg, const struct command *c),
                             void *arg);
