@@ -139,6 +139,7 @@ static void begin_recovery(struct topology *t, struct site_recovery *recovery)
         memmove(firsts + 1, firsts, (SITE_RECOVERIES_KEPT - 1) * sizeof *firsts);
         firsts[0] = t->last_queue_id + 1;
         recreation_renew_unused_spares(t);
+        skipped_ids_skip_exchanges(t, recovery->id);
     }
     skip_queue_ids(t, recovery->id);
 }

@@ -17,7 +17,7 @@ from cluster_node import Node
 from ctl_kit import on
 from disk_kit import contents_of
 from http_api import Api
-from queue_kit import check_holds, fill, group_of
+from queue_kit import check_holds, declare_delayed_exchange, fill, group_of
 from recovery_kit import retired, set_aside
 from standby_kit import pair, two_sites
 
@@ -189,6 +189,25 @@ def test_a_group_that_was_not_forced(tmp_path: pathlib.Path, switches_over: bool
         on(leader, "set_aside", "delete", "groups/1", "--discard-messages")
         kit.wait_for("the entry to go", lambda: not nameless())
         check_holds(survivor, "named", [b"stays"])
+
+
+def test_delayed_messages_of_a_lost_exchange() -> None:
+    """They wait while other exchanges are declared, and go through theirs when it is declared again"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        survivor, *lost = leave_behind(cluster)
+        with kit.connected(lost[0]) as connection:
+            declare_delayed_exchange(connection, "again", "newer")
+            kit.publish(connection, "", [b"again"], exchange="again", headers={"x-delay": round(kit.seconds(4) * 1000)})
+        kit.terminate(*lost)
+        assert try_force(survivor, "--groups", "0").returncode == 0
+        survivor.start()
+        kit.wait_for("the new timeline", lambda: survivor.get_json("/api/standby")["timeline"] == 2)
+        kit.start(cluster, *lost)
+        wait_for_all_voters(survivor)
+        with kit.connected(survivor) as connection:
+            for name in "other", "another", "again":
+                declare_delayed_exchange(connection, name, name)
+            assert kit.bodies_of(kit.consume(connection, "again", 1, timeout=kit.seconds(60))) == [b"again"]
 
 
 def test_a_removed_majority_stops(tmp_path: pathlib.Path) -> None:

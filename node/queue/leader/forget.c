@@ -2,26 +2,30 @@
  * Kafka's consumer groups whose stream has been deleted.
  *
  * IDs only rise, so every exchange with a lower ID than the one that has the name now is deleted. That holds in any copy
- * of the topology, however far behind it is. */
+ * of the topology, however far behind it is. The exception is a skipped ID, whose declaration was lost with a history. */
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/kafka_groups.h"
 #include "node/queue/machine/topology_sync.h"
 #include "router/registry.h"
+#include "router/skipped_ids.h"
+
+enum owned { OWNED_DELAYED, OWNED_HALF, OWNED_OTHER };
 
 /* Returns true if the owner is deleted. */
-static bool forget_if_deleted(struct host *h, struct slice vhost, struct slice exchange, uint64_t id, bool delayed)
+static bool forget_if_deleted(struct host *h, struct slice vhost, struct slice exchange, uint64_t id, enum owned owned)
 {
     struct command_forget c = {.vhost = vhost, .exchange = exchange};
     topology_exchange_id(h->broker->params.topology, vhost, exchange, &c.below);
     topology_exchange_id(h->broker->params.topology, vhost, slice_str(""), &c.vhost_id);
-    if (id >= c.below || (delayed && id == c.vhost_id)) return false;
+    if (id >= c.below || (owned == OWNED_DELAYED && id == c.vhost_id)) return false;
+    if (owned != OWNED_OTHER && skipped_ids_include_exchange(h->broker->params.topology, id)) return false;
     command_forget_encode(host_system_writer(h), &c);
     return true;
 }
 
 static void look_at_exchange(void *arg, struct slice vhost, struct slice exchange, uint64_t id, bool delayed)
 {
-    forget_if_deleted(arg, vhost, exchange, id, delayed);
+    forget_if_deleted(arg, vhost, exchange, id, delayed ? OWNED_DELAYED : OWNED_OTHER);
 }
 
 static void look_at_half_messages(struct host *h)
@@ -30,7 +34,7 @@ static void look_at_half_messages(struct host *h)
     struct half_stat half;
     for (size_t cursor = 0; queue_machine_next_half(h->queues, &cursor, &half);) {
         if (map_str_get(&forgotten, half.vhost)) continue;
-        if (forget_if_deleted(h, half.vhost, slice_str(""), half.vhost_id, false))
+        if (forget_if_deleted(h, half.vhost, slice_str(""), half.vhost_id, OWNED_HALF))
             map_str_set(&forgotten, half.vhost, h);
     }
     map_str_close(&forgotten);

@@ -18,6 +18,7 @@
 #include "router/parking.h"
 #include "router/route_limit.h"
 #include "router/route_unbound.h"
+#include "router/skipped_ids.h"
 #include "router/vhost_quota.h"
 
 enum {
@@ -144,10 +145,16 @@ static void route_to_fixed_targets(const struct topology *t, const struct effect
         add_queue(t, record->queue, route);
 }
 
+/* Nobody has deleted an owner whose declaration a disk revert or a forced recovery has undone. */
+static bool has_lost_owner(const struct topology *t, const struct forward_message *m)
+{
+    return m->record->code != PENDING_HISTORY && skipped_ids_include_exchange(t, m->owner);
+}
+
 static bool belongs_to_vhost(const struct topology *t, const struct forward_message *m)
 {
     uint64_t id;
-    return topology_exchange_id(t, m->death.vhost, slice_str(""), &id) && id == m->owner;
+    return topology_exchange_id(t, m->death.vhost, slice_str(""), &id) && (id == m->owner || has_lost_owner(t, m));
 }
 
 /* An exchange or vhost that was created again under the same name gets none of the old one's messages. */
@@ -315,6 +322,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     if (!owner_exists(t, m) && awaits_declaration(h, m)) return FORWARD_WAY_LATER;
     /* Nobody need have asked for the deletion of a temporary exchange, so its messages belong to the vhost. */
     if (!owner_exists(t, m) && belongs_to_vhost(t, m)) return found_or_parked(m, h, route, REMOVED_EXCHANGE_DELETED, reason);
+    if (!owner_exists(t, m) && has_lost_owner(t, m)) return FORWARD_WAY_LATER; /* until its vhost is declared again */
     if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
     if (pending_kind_of(e->code)->origin == PENDING_FROM_MQTT && will_is_revoked(h->broker, m->death.vhost, m->stored))
         return found_or(route, REMOVED_SUPERSEDED, reason);

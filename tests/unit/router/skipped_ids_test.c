@@ -52,9 +52,27 @@ static void an_older_range_can_be_added(void **state)
     topology_destroy(t);
 }
 
+static void exchange_ids_are_skipped_from_level_16_on(void **state)
+{
+    (void)state;
+    for (int level = LEVEL_OF_VERSION_1_2; level <= LEVEL_OF_VERSION_1_3; level++) {
+        struct topology *t = create_at((uint16_t)level);
+        uint64_t lost = 0;
+        uint64_t next = 0;
+        topology_exchange_id(t, S("/"), S("absent"), &lost);
+        accepted(t, skipped_ids_command(1, 0));
+        topology_exchange_id(t, S("/"), S("absent"), &next);
+        assert_int_equal(next != lost, level == LEVEL_OF_VERSION_1_3);
+        assert_true(skipped_ids_include_exchange(t, lost));
+        assert_false(skipped_ids_include_exchange(t, lost - 1));
+        topology_destroy(t);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(the_oldest_range_is_kept_from_level_16_on),
+                                       cmocka_unit_test(exchange_ids_are_skipped_from_level_16_on),
                                        cmocka_unit_test(an_older_range_can_be_added)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
