@@ -97,13 +97,13 @@ FAMILIES = {
     "cluster.secret_rotation": "check_secret_rotation",
     "server.plugins": "directories disable enable is_enabled list set",
     "queues.streams": (
-        "add_replica add_super_stream coordinator_status delete_replica delete_super_stream list_stream_tracking "
+        "add_replica add_super_stream coordinator_status delete_replica delete_stream_tracking delete_super_stream list_stream_tracking "
         "reset_offset restart_stream set_stream_retention_policy stream_status"),
     "protocols.stream_clients": (
         "activate_stream_consumer list_stream_connections list_stream_consumer_groups list_stream_consumers "
         "list_stream_group_consumers list_stream_publishers"),
     "protocols.mqtt_clients": "list_mqtt_connections",
-    "protocols.mqtt_state": "delete_retained_messages list_mqtt_sessions list_retained_messages",
+    "protocols.mqtt_state": "delete_mqtt_session delete_retained_messages list_mqtt_sessions list_retained_messages",
     "protocols.kafka_groups": "delete_kafka_group list_kafka_groups list_kafka_members list_kafka_offsets reset_kafka_offsets",
     "protocols.kafka_topics": "list_kafka_topics",
     "protocols.kafka_transactions": "abort_kafka_transaction list_kafka_transactions",

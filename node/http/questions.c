@@ -134,6 +134,7 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "log ends")) return log_ends_here(h, rest);
     if (slice_is(word, "log names")) return log_names_here(h, rest);
     if (slice_is(word, "log offset")) return log_offset_set_here(h, rest);
+    if (slice_is(word, "log delete name")) return log_name_delete_here(h, rest);
     if (slice_is(word, "fork marks")) return fork_marks_here(h);
     if (slice_is(word, "restart")) {
         struct slice kind = next_line(&rest), vhost = next_line(&rest), name = next_line(&rest);

@@ -146,9 +146,12 @@ const struct route_entry route_table[] = {
     {"/api/stream/super-streams/{}/{}", TAG_MANAGEMENT, GUARD = guard_exchange, CHANGES_QUEUES,
      PUT = api_super_stream_put, DELETE = api_super_stream_delete},
     {"/api/stream/{}/{}/tracking", TAG_MANAGEMENT, GUARD = guard_tracking, GET = api_stream_tracking_get},
-    {"/api/stream/{}/{}/tracking/offsets/{}", TAG_ADMINISTRATOR, GUARD = guard_queue_read_write, USES_QUEUES(PUT),
-     PUT = api_stream_offset_put,
-     AUDITED(PUT, "stream.offset.set", "vhost", "name", "reference", "offset")}, /* of our own */
+    {"/api/stream/{}/{}/tracking/offsets/{}", TAG_ADMINISTRATOR, GUARD = guard_queue_read_write, CHANGES_QUEUES,
+     PUT = api_stream_offset_put, DELETE = api_stream_offset_delete, /* of our own */
+     .audit = {.events = {[HTTP_PUT] = "stream.offset.set", [HTTP_DELETE] = "stream.offset.deleted"},
+               .fields = {"vhost", "name", "reference", "offset"}}},
+    {"/api/stream/{}/{}/tracking/writers/{}", TAG_ADMINISTRATOR, GUARD = guard_queue_read_write, USES_QUEUES(DELETE),
+     DELETE = api_stream_writer_delete, AUDITED(DELETE, "stream.writer.deleted", "vhost", "name", "reference")},
 
     {"/api/half-messages", TAG_MANAGEMENT, GET = api_half_messages_list}, /* of our own */
     {"/api/half-messages/{}", TAG_MANAGEMENT, GET = api_half_messages_list},
@@ -156,6 +159,8 @@ const struct route_entry route_table[] = {
     /* --- MQTT --- */
     {"/api/mqtt/sessions", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_mqtt_sessions_list},
     {"/api/mqtt/sessions/{}", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_mqtt_sessions_list},
+    {"/api/mqtt/sessions/{}/{}", TAG_MANAGEMENT, USES_QUEUES(DELETE), DELETE = api_mqtt_session_delete,
+     AUDITED(DELETE, "mqtt.session.deleted", "vhost", "name")},
     {"/api/mqtt/retained/{}", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_mqtt_retained_list},
     {"/api/mqtt/retained/{}/{}", TAG_MANAGEMENT, USES_QUEUES(DELETE), DELETE = api_mqtt_retained_delete,
      AUDITED(DELETE, "mqtt.retained.deleted", "vhost", "name")},

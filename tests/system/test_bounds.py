@@ -1,9 +1,13 @@
 """Values beyond a bound are refused. Where programs rely on their being accepted, the bound is reported."""
 
+import pytest
+
+import amqp
 import kit
+from ctl_kit import on
 from http_api import Api
 from queue_kit import fill
-from stream_client import Client
+from stream_client import QUERY_OFFSET, Client, text
 from stream_kit import create, stream_settings
 
 
@@ -33,7 +37,7 @@ def test_limits_are_logged() -> None:
 
 
 def test_offset_names() -> None:
-    """The tracking of a stream says when the next offset name would replace another one"""
+    """A stream with the maximum of offset names forgets none, and refuses new consumers until an operator deletes one"""
     base, set_up = stream_settings()
     with kit.cluster(nodes=1, settings=set_up) as cluster:
         client, api = Client("127.0.0.1", base + 1), Api(cluster.nodes[0])
@@ -43,3 +47,12 @@ def test_offset_names() -> None:
                 client.store_offset("log", str(name), 1)
             client.stored_offset("log", str(names[-1]))
             assert api.get("/stream/%2F/log/tracking").get("limit_reached") == expected, "limit_reached"
+        precondition_failed, no_offset = bytes([17]), bytes([19])
+        assert client.ask(QUERY_OFFSET, text("new") + text("log"), None) == precondition_failed
+        assert api("PUT", "/stream/%2F/log/tracking/offsets/new", {"offset": 0, "create": True}).status == 400
+        with kit.connected(cluster.nodes[0]) as connection, pytest.raises(amqp.ChannelClosed, match="delete_stream_tracking"):
+            connection.call(1, "basic.qos", prefetch_count=1)
+            connection.call(1, "basic.consume", queue="log", arguments={"x-stream-reference": "new"})
+        assert client.stored_offset("log", "0") == 1
+        assert on(cluster.nodes[0], "delete_stream_tracking", "log", "0", "absent").strip().endswith(": 1")
+        assert client.ask(QUERY_OFFSET, text("new") + text("log"), None) == no_offset

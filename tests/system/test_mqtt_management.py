@@ -4,7 +4,7 @@ import pytest
 
 import kit
 import mqtt_codec as codec
-from ctl_kit import Tools
+from ctl_kit import Tools, on
 from http_api import Api, name
 from mqtt_kit import PERSISTENT, logged_in, mqtt_cluster, send
 from program_kit import browse
@@ -90,6 +90,26 @@ def test_api_and_ctl():
             assert tools.run("warrenctl", "delete_retained_messages", topic_filter).endswith(f": {count}\n")
         assert topics(api) == list(PAYLOADS)[4:]
         gateway.close()
+
+
+def test_delete_session():
+    """An operator deletes an offline session with its queue, and the client then starts afresh"""
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        api = Api(node)
+        for client_id in "old/lamp", "kept":
+            client = logged_in(node, client_id, **PERSISTENT)
+            client.subscribe("home/#", 1)
+            client.close()
+        assert "Deleted" in on(node, "delete_mqtt_session", "old/lamp")
+        kit.wait_for("one session", lambda: [one["client_id"] for one in api.get("/mqtt/sessions")] == ["kept"])
+        kit.wait_for("one queue", lambda: [one["name"] for one in api.get("/queues")] == ["mqtt-subscription-keptqos1"])
+        assert api("DELETE", "/mqtt/sessions/%2F/old%2Flamp").status == 404
+        kit.wait_for("the audit entry", lambda: api.get("/cluster/audit?action=mqtt.session.deleted&name=old/lamp"))
+        connected = logged_in(node, "old/lamp", **PERSISTENT)
+        assert [one["subscriptions"] for one in api.get("/mqtt/sessions?name=lamp")] == [[]]
+        api.delete("/mqtt/sessions/%2F/old%2Flamp")
+        connected.wait_for(codec.DISCONNECT)
 
 
 @pytest.mark.limit(180)

@@ -5,7 +5,7 @@ import typing
 from ..cli import columns
 from ..cli.call import Call
 from ..cli.formatters import Report, Rows
-from ..cli.outcome import BadUsage
+from ..cli.outcome import BadUsage, Failure
 from ..client.api import path_of, quote
 from ..commands import OWN, command
 from ..queues.listing import SECTION, check_columns
@@ -40,6 +40,16 @@ def rows_of(call: Call, table: Found, default: list[str], found: typing.Iterable
 def list_mqtt_sessions(call: Call) -> Rows:
     found = call.api.get(f"{path_of('mqtt', 'sessions', call.vhost)}?name={quote(call.option('name', ''))}")
     return rows_of(call, SESSION, SESSION_DEFAULT, found)
+
+
+@command("delete_mqtt_session", "[--vhost <vhost>] <client_id>", "Deletes an MQTT session with its subscriptions and queued messages",
+         tools=OWN, words=(1, 1), details=[("<client_id>", "a client that is connected with this ID is disconnected")],
+         examples=[("delete_mqtt_session old-lamp", "delete the session of a device that has been removed")])
+def delete_mqtt_session(call: Call) -> Report:
+    client_id = call.words[0]
+    if not call.api.find_and_delete(path_of("mqtt", "sessions", call.vhost, client_id)):
+        raise Failure(f"vhost '{call.vhost}' has no MQTT session with the client ID '{client_id}'")
+    return Report(f"Deleted MQTT session '{client_id}' in vhost {call.vhost}", {"deleted": 1})
 
 
 def retained_messages(call: Call, topic_filter: str) -> typing.Iterator[Found]:

@@ -8,7 +8,7 @@ from ..cli.call import Call
 from ..cli.formatters import Message, Rows
 from ..cli.outcome import DATA, SOFTWARE, BadUsage, Failure, Refused
 from ..client.api import path_of
-from ..commands import CTL, DIAGNOSTICS, QUEUES, STREAMS, command
+from ..commands import CTL, DIAGNOSTICS, OWN, QUEUES, STREAMS, command
 from .queues import queue_of
 from .replicas import change_replica, check_node, with_neighbours
 
@@ -34,7 +34,7 @@ def tracking_of(call: Call, stream: str, text: str) -> dict[str, dict[str, int]]
         raise Failure(text)
     if "limit_reached" in found:
         print(f"Warning: the stream has {found['limit_reached']} offset names or publisher references. "
-              "Each new one replaces the least recently used one.", file=sys.stderr)
+              "New ones are refused until you delete some with delete_stream_tracking.", file=sys.stderr)
     return found
 
 
@@ -159,6 +159,17 @@ def reset_offset(call: Call) -> Message:
         raise Failure("There is no stored offset for this reference, no need to reset")
     call.api.put(path_of("stream", call.vhost, stream, "tracking", "offsets", reference), {"offset": call.option("offset", 0)})
     return Message("Done", "message")
+
+
+@command("delete_stream_tracking", "[--vhost <vhost>] [--writer] <stream> <name> ...",
+         "Deletes the stored offsets of consumer names on a stream", SECTION, OWN, words=(2, None), switches={"writer": bool},
+         details=[("--writer", "delete publisher references instead; the stream then accepts their publishing IDs again")],
+         examples=[("delete_stream_tracking log old-billing", "delete the offset of a consumer that has been retired")])
+def delete_stream_tracking(call: Call) -> Message:
+    stream_of(call)
+    kind = "writers" if call.option("writer", False) else "offsets"
+    deleted = sum(call.api.find_and_delete(path_of("stream", call.vhost, call.words[0], "tracking", kind, name)) for name in call.words[1:])
+    return Message(f"Names deleted from stream {call.words[0]}: {deleted}", "message")
 
 
 # --- super streams ---

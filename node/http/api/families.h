@@ -65,6 +65,8 @@ json_t *log_ends_here(struct http *h, struct slice ids);
 /* log_names.c, of a log led here; NULL: it is not. {offsets, writers}, each {name: number}; and true when the offset is set. */
 json_t *log_names_here(struct http *h, struct slice id);
 json_t *log_offset_set_here(struct http *h, struct slice question);
+/* Returns true when the name is deleted, and false if the log does not have it. */
+json_t *log_name_delete_here(struct http *h, struct slice question);
 /* `wanted`: a struct slice, a field table of which all must be in the headers of this encoded content. */
 bool message_has_headers(void *wanted, struct slice content);
 /* queue_replay.c: the same with copies of what the queue has kept; {"until", "id", "dry_run"}, too. */

@@ -27,6 +27,7 @@ request_handler api_stream_connections_list, api_stream_connection_get, api_stre
     api_stream_connection_publishers, api_stream_connection_consumers, api_stream_publishers_list,
     api_stream_publishers_of_stream, api_stream_consumers_list;
 request_handler api_super_stream_put, api_super_stream_delete, api_stream_tracking_get, api_stream_offset_put;
+request_handler api_stream_offset_delete, api_stream_writer_delete;
 request_handler api_health_get;
 request_handler api_node_scrub, api_check_integrity;
 request_handler api_zones_list, api_check_zone_loss, api_check_degraded;

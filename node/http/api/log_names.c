@@ -37,14 +37,19 @@ struct look {
     bool full;
 };
 
+static void add_any_name(void *names, struct slice name, uint64_t value)
+{
+    json_t *key = json_key(name);
+    json_put(names, json_string_value(key), value == LOG_BEFORE_FIRST ? json_integer(-1) : json_number(value));
+    json_decref(key);
+}
+
 static void add_name(void *names, struct slice name, uint64_t value)
 {
     size_t size = sizeof NAMES_OF_REPLAYS - 1;
     if (name.size > size && !memcmp(name.data, NAMES_OF_REPLAYS, size)) return; /* no reader's */
     if (value == LOG_BEFORE_FIRST) return; /* The reader has acknowledged nothing yet. */
-    json_t *key = json_key(name);
-    json_put(names, json_string_value(key), json_number(value));
-    json_decref(key);
+    add_any_name(names, name, value);
 }
 
 static void count_name(void *count, struct slice name, uint64_t value)
@@ -53,7 +58,7 @@ static void count_name(void *count, struct slice name, uint64_t value)
     ++*(size_t *)count;
 }
 
-/* Whether one more offset name or publisher reference would replace the least recently used one. */
+/* Whether one more offset name or publisher reference would be refused. */
 static bool is_full(const struct queue_machine *m, uint64_t queue, bool offsets)
 {
     size_t count = 0;
@@ -78,7 +83,8 @@ static void look(struct shard *s, void *arg)
     if (!m || broker_leader(b, q->group) != shard_settings(s)->node) return;
     l->led = true;
     if (l->proposes) l->led = broker_set_offset(b, q->group, q->id, l->reference, l->offset);
-    if (l->offsets) queue_machine_log_names(m, q->id, true, add_name, l->offsets);
+    /* An operator who has to make room must see everything that takes it. */
+    if (l->offsets) queue_machine_log_names(m, q->id, true, is_full(m, q->id, true) ? add_any_name : add_name, l->offsets);
     if (l->writers) queue_machine_log_names(m, q->id, false, add_name, l->writers);
     if (l->offsets) l->unreadable = log_unreadable_json(m, q->id);
     if (l->offsets) l->full = is_full(m, q->id, true) || is_full(m, q->id, false);
@@ -115,6 +121,47 @@ json_t *log_offset_set_here(struct http *h, struct slice question)
     }
     json_decref(asked);
     return l.done ? json_true() : NULL;
+}
+
+/* --- deleting a name --- */
+
+struct deletion {
+    uint64_t queue;
+    struct slice reference;
+    bool is_offset, is_proposed, is_led, exists;
+};
+
+static void find_reference(void *arg, struct slice name, uint64_t value)
+{
+    struct deletion *d = arg;
+    (void)value;
+    d->exists |= slice_equal(name, d->reference);
+}
+
+static void delete_on_leader(struct shard *s, void *arg)
+{
+    struct deletion *d = arg;
+    struct broker *b = shard_broker(s);
+    const struct queue_record *q = topology_queue_by_id(broker_topology(b), d->queue);
+    if (!q || q->group % shard_settings(s)->shard_count != shard_id(s)) return;
+    const struct queue_machine *m = broker_queues(b, q->group);
+    d->is_led = m && broker_leader(b, q->group) == shard_settings(s)->node;
+    d->exists = false;
+    if (d->is_led) queue_machine_log_names(m, q->id, d->is_offset, find_reference, d);
+    if (d->exists && !d->is_proposed) d->is_proposed = broker_delete_log_name(b, q->group, q->id, d->reference, d->is_offset);
+}
+
+json_t *log_name_delete_here(struct http *h, struct slice question)
+{
+    json_t *asked = json_loadb((const char *)question.data, question.size, JSON_ALLOW_NUL, NULL);
+    struct deletion d = {(uint64_t)json_integer_value(json_object_get(asked, "queue")),
+                         slice_json(json_object_get(asked, "reference")), json_is_true(json_object_get(asked, "is_offset"))};
+    for (unsigned waited = 0; waited < SET_PATIENCE_MS; waited += MOMENT_MS) {
+        each_shard(h, delete_on_leader, &d);
+        if (!d.is_led || !d.exists || !http_pause(h, MOMENT_MS)) break;
+    }
+    json_decref(asked);
+    return d.is_led && !d.exists ? json_boolean(d.is_proposed) : NULL;
 }
 
 /* --- paths --- */
@@ -174,6 +221,35 @@ void api_stream_tracking_get(struct request *r, struct answer *a)
     answer_json(a, names);
 }
 
+static void delete_name(struct request *r, struct answer *a, bool is_offset)
+{
+    uint64_t queue = log_answer(r, a);
+    if (!queue) return;
+    json_t *asked =
+        json_pack("{s:I, s:o, s:b}", "queue", (json_int_t)queue, "reference", json_slice(r->captures[2]), "is_offset", is_offset);
+    char *text = json_dumps(asked, JSON_COMPACT);
+    struct buf question = {0};
+    buf_printf(&question, "log delete name\n%s", text);
+    buf_put_u8(&question, 0);
+    json_t *deleted = ask_leader(r, log_name_delete_here, (const char *)question.data, a);
+    if (json_is_true(deleted)) answer_done(a, false);
+    else if (deleted) answer_not_found(a);
+    json_decref(deleted);
+    json_decref(asked);
+    buf_close(&question);
+    free(text);
+}
+
+void api_stream_offset_delete(struct request *r, struct answer *a)
+{
+    delete_name(r, a, true);
+}
+
+void api_stream_writer_delete(struct request *r, struct answer *a)
+{
+    delete_name(r, a, false);
+}
+
 /* A new name would be a typing error, unless the request says `create`. The offset can then be -1, for a reader that
  * continues at the first message. */
 void api_stream_offset_put(struct request *r, struct answer *a)
@@ -187,6 +263,9 @@ void api_stream_offset_put(struct request *r, struct answer *a)
     json_t *key = json_key(reference);
     if (!creates && !json_object_get(json_object_get(names, "offsets"), json_string_value(key))) {
         answer_error(a, 404, "not_found", "there is no stored offset for this reference");
+    } else if (json_object_size(json_object_get(names, "offsets")) >= DEDUP_PRODUCERS_MAX &&
+               !json_object_get(json_object_get(names, "offsets"), json_string_value(key))) {
+        answer_bad(a, "the stream has the maximum of %d stored offsets; delete unused ones first", DEDUP_PRODUCERS_MAX);
     } else if (reference.size > UINT8_MAX || !utf8_is_valid(reference)) { /* Listings replace such bytes. */
         answer_bad(a, "this reference is not valid UTF-8; store its offset with a stream client");
     } else if (!json_is_integer(offset) || json_integer_value(offset) < (creates ? -1 : 0)) {

@@ -10,7 +10,8 @@ void api_messages_act(struct request *r, struct answer *a);
 void api_messages_trace(struct request *r, struct answer *a);
 
 /* MQTT's sessions and retained messages (docs/reference/http-api.md). */
-request_handler api_mqtt_sessions_list, api_mqtt_session_import, api_mqtt_retained_list, api_mqtt_retained_delete;
+request_handler api_mqtt_sessions_list, api_mqtt_session_import, api_mqtt_session_delete;
+request_handler api_mqtt_retained_list, api_mqtt_retained_delete;
 /* Kafka's consumer groups. */
 request_handler api_kafka_groups_list, api_kafka_group_get, api_kafka_group_delete, api_kafka_offsets_put;
 request_handler api_kafka_offsets_reset;

@@ -68,6 +68,7 @@ static void recalled(struct stream_session *s, const struct stream_question *q, 
     bool offset = q->key == STREAM_QUERY_OFFSET, none = reply->code == REPLY_EMPTY;
     bool refused = reply->reply_code || (reply->code && !none);
     uint16_t code = refused ? STREAM_DOES_NOT_EXIST : none && offset ? STREAM_NO_OFFSET : STREAM_OK;
+    if (reply->code == REPLY_IN_USE) code = STREAM_PRECONDITION_FAILED; /* The stream cannot keep another name. */
     if (stream_reply_is_unknown(reply)) code = STREAM_NOT_AVAILABLE;
     stream_send(s, &(struct stream_frame){.key = q->key,
                                           .answer = true,

@@ -47,6 +47,8 @@ bool command_seek_decode(struct slice payload, struct command_seek *c);
 
 /* What a log keeps by name: the highest id of a producer, the offset that a reader stored. */
 enum log_memory { LOG_PRODUCER = 1, LOG_OFFSET_OF };
+/* From level 16 on, a STORE_OFFSET with one of these in place of an enum log_memory deletes the name. */
+enum { LOG_DELETE_PRODUCER = 3, LOG_DELETE_OFFSET };
 /* From level 6 on, this stored offset means that the reader continues at offset 0. */
 #define LOG_BEFORE_FIRST UINT64_MAX
 struct command_log_name {

@@ -250,6 +250,14 @@ void producers_note_refused(struct producers *p, struct slice name, uint64_t seq
     bound_refusals(p, r);
 }
 
+void producers_delete(struct producers *p, struct slice name)
+{
+    struct recall_entry *highest = recall_find(&p->highest, name);
+    struct range_set *refusals = find_set(&p->refusals, name);
+    if (highest) forget_producer(p, highest);
+    if (refusals) remove_set(&p->refusals, refusals);
+}
+
 /* --- manifest --- */
 
 void range_table_encode(const struct range_table *t, struct buf *b, struct fiber *f)

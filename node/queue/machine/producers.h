@@ -39,6 +39,9 @@ void producers_note_stored(struct producers *p, struct slice name, uint64_t sequ
 /* Records that the queue has refused a message. A duplicate stays a duplicate. */
 void producers_note_refused(struct producers *p, struct slice name, uint64_t sequence);
 
+/* Forgets the producer, if it is known, so that all its sequence numbers are new again. */
+void producers_delete(struct producers *p, struct slice name);
+
 /* A table in a manifest; `highest` has its own codec. `f` may be NULL. Decoding fails `r` if the bytes are invalid. */
 void range_table_encode(const struct range_table *t, struct buf *b, struct fiber *f);
 void range_table_decode(struct range_table *t, struct reader *r);

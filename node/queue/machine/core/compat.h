@@ -148,6 +148,8 @@ enum machine_change {
     SINCE_MOVES_PAUSE_NOTHING = MACHINE_VERSION_1_3,
     /* A limit on annotations slows or cancels consumers instead of omitting annotations. */
     SINCE_KEPT_ANNOTATIONS = MACHINE_VERSION_1_3,
+    /* A stream refuses new offset names and publisher references at their bound, instead of forgetting old ones. */
+    SINCE_KEPT_NAMES = MACHINE_VERSION_1_3,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

@@ -356,9 +356,15 @@ static bool is_repeated(struct producers *references, struct slice reference, ui
     return false;
 }
 
+static bool refuses_reference(const struct queue_machine *m, struct queue *q, const struct command_append *c)
+{
+    return (c->flags & APPEND_PRODUCER) && queue_dedup_of(q) &&
+           log_refuses_name(m, &dedup_references(queue_dedup_of(q))->highest, c->producer);
+}
+
 static void note_refusal(const struct queue_machine *m, struct queue *q, const struct command_append *c)
 {
-    if (!(c->flags & APPEND_PRODUCER) || !machine_has(m, SINCE_EXACT_SEQUENCES)) return;
+    if (!(c->flags & APPEND_PRODUCER) || !machine_has(m, SINCE_EXACT_SEQUENCES) || refuses_reference(m, q, c)) return;
     struct producers *references = dedup_references(queue_open_dedup(m, q));
     for (struct reader ids = reader_of(c->ids); reader_left(&ids) >= sizeof(uint64_t);)
         producers_note_refused(references, c->producer, reader_le64(&ids));
@@ -406,7 +412,8 @@ void log_append(struct queue_machine *m, struct machine_port *port, const struct
     struct queue *q = sound ? queue_find(m, c.queue) : NULL;
     bool from_client = port_id_node(port_base_of(port)->id) != PORT_NODE_GROUP;
     if (!q || !queue_current_settings(q)->is_log || (queue_current_settings(q)->publishes_paused && from_client) ||
-        machine_port_is_refusing(port) || !c.entries.size /* The session has refused these IDs. */) {
+        machine_port_is_refusing(port) || !c.entries.size /* The session has refused these IDs. */ ||
+        refuses_reference(m, q, &c)) {
         if (q && queue_current_settings(q)->is_log) note_refusal(m, q, &c);
         machine_port_refuse(port, command, effects);
         return;
@@ -512,6 +519,13 @@ void log_seek(struct queue_machine *m, struct machine_port *port, const struct c
     struct command_seek c;
     struct queue *q = command_seek_decode(command->payload, &c) ? queue_find(m, c.queue) : NULL;
     bool found = q && log_is_kept(q);
+    if (found && c.name.size && log_refuses_name(m, &stream_of(q)->offsets, c.name)) {
+        port_table_reply(port_base_of(port), command->number, REPLY_IN_USE, NO_RESULT,
+                         slice_str("the stream cannot store the offset of another consumer name; delete unused names with "
+                                   "warrenctl delete_stream_tracking"),
+                         effects);
+        return;
+    }
     uint64_t ms = 0, offset = found ? place_of(m, stream_of(q), &c, &ms) : 0;
     struct buf fork = {0};
     if (found) stream_put_points(m, q, c.queue, &fork);

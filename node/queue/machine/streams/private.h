@@ -61,8 +61,10 @@ int64_t stream_age_limit_ms(const struct queue_settings *s);
 /* Returns whether the cleaner has closed the segment. */
 bool stream_has_closed(const struct queue_stream *stream, const struct log_run *r);
 
-/* Stores a consumer's offset under its name. */
-void log_note_offset(struct queue_stream *l, struct slice name, uint64_t offset);
+/* Stores a consumer's offset under its name. Returns false if even the reserve has no room for a new name. */
+bool log_note_offset(const struct queue_machine *m, struct queue_stream *l, struct slice name, uint64_t offset);
+/* Returns true if `name` is new, and `names`, a stream's offsets or publisher references, have reached their bound. */
+bool log_refuses_name(const struct queue_machine *m, const struct recall *names, struct slice name);
 /* Frees the single-active-consumer groups of a deleted stream, without telling their members. */
 void teams_drop(struct list *teams);
 

@@ -49,13 +49,14 @@ void replay_messages(struct queue_machine *m, const struct command *command, str
     struct command_replay c;
     struct queue *q = command_replay_decode(command->payload, &c) ? queue_find(m, c.queue) : NULL;
     if (!q || !log_is_kept(q) || c.first < queue_machine_replayed(m, c.queue, c.name)) return;
+    /* Without its mark, a repeated command would send the copies twice. */
+    if (!log_note_offset(m, stream_of(q), c.name, c.next - 1)) return;
     struct reader r = reader_of(c.contents);
     while (reader_left(&r)) {
         struct slice bytes = reader_counted(&r);
         if (r.failed) break;
         send_copy(m, c.target, bytes, chunk.blob, effects);
     }
-    log_note_offset(stream_of(q), c.name, c.next - 1);
 }
 
 uint64_t queue_machine_counted_copies(const struct queue_machine *m)

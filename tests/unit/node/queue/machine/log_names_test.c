@@ -1,6 +1,7 @@
 /* What a log keeps for its producers and readers, by their names. */
 #include "node/queue/machine/log_command.h"
-#include "tests/unit/node/queue/machine/bench.h"
+#include "node/queue/machine/topology_sync.h"
+#include "tests/unit/node/queue/machine/accounting.h"
 
 enum { LOG = 3, OTHER = 4, OFFSETS_MAX = 1 << 14 };
 
@@ -105,6 +106,76 @@ static void what_was_stored_longest_ago_goes_first(void **state)
     hears(b, "2:empty");
 }
 
+static void reach_version_1_3(struct bench *b)
+{
+    command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .version_1_3 = true});
+    end_system(b);
+}
+
+static void delete_name(struct bench *b, uint8_t kind, const char *name)
+{
+    command_log_name_encode(begin(b, 1), COMMAND_STORE_OFFSET, &(struct command_log_name){LOG, kind, 0, slice_str(name)});
+    end(b, 1);
+}
+
+static void from_version_1_3_on_a_new_offset_name_is_refused(void **state)
+{
+    struct bench *b = *state;
+    char name[16];
+    reach_version_1_3(b);
+    for (int i = 0; i < OFFSETS_MAX; i++) {
+        snprintf(name, sizeof name, "r%d", i);
+        store(b, name, 1);
+    }
+    store(b, "asked earlier", 3);
+    restart(b);
+    recall(b, LOG, LOG_OFFSET_OF, "r0");
+    hears(b, "2:ok 1 0");
+    recall(b, LOG, LOG_OFFSET_OF, "asked earlier");
+    hears(b, "2:ok 3 0");
+    recall(b, LOG, LOG_OFFSET_OF, "new");
+    hears(b, "2:in-use");
+    seek(b, 0, "new");
+    hears(b, "2:in-use");
+    delete_name(b, LOG_DELETE_OFFSET, "r0");
+    delete_name(b, LOG_DELETE_OFFSET, "r1");
+    recall(b, LOG, LOG_OFFSET_OF, "r0");
+    hears(b, "2:empty");
+}
+
+static void append_as(struct bench *b, const char *reference)
+{
+    static const uint64_t id = 7;
+    command_append_encode(begin(b, 1), &(struct command_append){.queue = LOG,
+                                                                .flags = APPEND_PRODUCER,
+                                                                .producer = slice_str(reference),
+                                                                .ids = slice_of(&id, sizeof id),
+                                                                .entries = slice_of("\0\0\0\1a", 5)});
+    end(b, 1);
+}
+
+static void from_version_1_3_on_a_new_publisher_reference_is_refused(void **state)
+{
+    struct bench *b = *state;
+    char name[16];
+    reach_version_1_3(b);
+    for (int i = 0; i < OFFSETS_MAX; i++) {
+        snprintf(name, sizeof name, "p%d", i);
+        append_as(b, name);
+    }
+    hears(b, "");
+    append_as(b, "new");
+    assert_non_null(strstr(bench_line(b), "refused"));
+    recall(b, LOG, LOG_PRODUCER, "new");
+    hears(b, "2:in-use");
+    recall(b, LOG, LOG_PRODUCER, "p0");
+    hears(b, "2:ok 7 0");
+    delete_name(b, LOG_DELETE_PRODUCER, "p0");
+    append_as(b, "new");
+    recall(b, LOG, LOG_PRODUCER, "new");
+    hears(b, "2:ok 7 0");
+}
+
 static void note(void *arg, struct slice name, uint64_t value)
 {
     buf_printf(arg, "%.*s=%llu ", (int)name.size, (const char *)name.data, (unsigned long long)value);
@@ -139,7 +210,7 @@ static void damaged_commands_say_nothing(void **state)
     struct bench *b = *state;
     struct command_log_name c;
     assert_false(command_log_name_decode(slice_of("\3\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\0\2a", 19), &c));
-    assert_false(command_log_name_decode(slice_of("\3\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0\0\1a", 19), &c));
+    assert_false(command_log_name_decode(slice_of("\3\0\0\0\0\0\0\0\5\0\0\0\0\0\0\0\0\1a", 19), &c));
     store(b, "", 5); /* a name like others */
     recall(b, LOG, LOG_OFFSET_OF, "");
     hears(b, "2:ok 5 0");
@@ -154,6 +225,8 @@ int main(void)
         LOG_TEST(a_reader_with_a_name_begins_behind_its_offset),
         LOG_TEST(a_producer_hears_how_far_it_has_got),
         LOG_TEST(what_was_stored_longest_ago_goes_first),
+        LOG_TEST(from_version_1_3_on_a_new_offset_name_is_refused),
+        LOG_TEST(from_version_1_3_on_a_new_publisher_reference_is_refused),
         LOG_TEST(an_operator_sets_an_offset_and_listings_show_all),
         LOG_TEST(damaged_commands_say_nothing),
     };
