@@ -46,6 +46,5 @@ void parking_apply_defaults(const struct queue_record *queue, bool has_strategy,
         settings->parks_at_delivery_limit = settings->delivery_limit >= 0 && !has_delivery_limit;
     } else if (!has_strategy) {
         settings->origin.at_least_once = true;
-        settings->origin.parks = true;
     }
 }

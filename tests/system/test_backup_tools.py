@@ -250,6 +250,8 @@ def test_import() -> None:
             kit.declare(connection, "out")
             bind_to_delayed_exchange(connection, "out")
             kit.publish(connection, "full", [b"first"])
+            # With this limit, no parking queue can be declared, so the second dead letter stays without a route.
+            Api(source.nodes[0]).put("/vhost-limits/%2F/max-queues", {"value": 4}, expect=204)
             for queue, exchange in (("blocked", ""), ("unrouted", "amq.fanout")):
                 kit.declare(connection, queue, arguments={"x-dead-letter-exchange": exchange, "x-dead-letter-routing-key": "full",
                                                           "x-dead-letter-strategy": "at-least-once"})

@@ -161,9 +161,9 @@ def test_a_fan_out_of_dead_letters_outlasts_rejections(batch):
 def test_recover_names_waiting_dead_letters(node):
     """During an alarm, it says that they hold space"""
     with kit.connected(node) as client:
-        kit.declare(client, "source", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "amq.fanout",
-                                                 "x-dead-letter-strategy": "at-least-once"})
-        kit.publish(client, "source", [b"without a route"])
+        kit.declare(client, "full", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
+        kit.declare(client, "source", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "full"})
+        kit.publish(client, "source", [b"without space"])
     ctl(node, "set_disk_free_limit", 1 << 50)
     wait_for_advice(node, "dead letters hold disk space")
 

@@ -314,13 +314,13 @@ def test_the_window_of_a_transient_exchange_survives_a_restart():
 
 
 def test_a_history_is_no_route_for_dead_letters():
-    """At-least-once dead letters wait for a queue although their x-recent-history exchange would keep the last few"""
+    """At-least-once dead letters are parked although their x-recent-history exchange would keep the last few"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
         connection.call(1, "exchange.declare", exchange="recent", type="x-recent-history", durable=True,
                         arguments={"x-recent-history-length": 2})
         fill(connection, "work", kit.numbered(5), arguments={**dead_letters_to(""), "x-dead-letter-exchange": "recent"})
         reject(connection, "work", 5)
-        kit.wait_for("the dead letters wait", lambda: kit.metric(cluster.nodes[0], "warren_messages_postponed") == 5)
+        kit.wait_for("the parked dead letters", lambda: kit.metric(cluster.nodes[0], "warren_messages_parked") == 5)
         kit.declare(connection, "failed")
         connection.call(1, "queue.bind", queue="failed", exchange="recent")
         assert sorted(kit.bodies_of(kit.consume(connection, "failed", 5))) == kit.numbered(5), "the dead letters"

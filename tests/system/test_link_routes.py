@@ -111,3 +111,21 @@ def test_parking(node: Node):
         bind(here, "#")
         Ctl(node.http_port)("unpark_messages", "amq.dlq.in", "amq.dlq.plain")
         assert sorted(kit.bodies_of(kit.consume(here, "out", 40))) == sorted(bodies * 2)
+
+
+def test_full_parking_queue(node: Node):
+    """at the bound, the source stops delivering to its shovel, and every message arrives once the destination is bound"""
+    api, bodies = Api(node), kit.numbered(4200)
+    add_vhost(api, "far")
+    with kit.connected(node) as there, kit.connected(node, vhost="far") as here:
+        api.put("/policies/%2F/bound", {"pattern": "^amq.dlq", "definition": {"max-length": 10, "overflow": "reject-publish"}})
+        fill(there, "in", bodies)
+        set_shovel(api, "s", **TO_TOPIC)
+        kit.wait_for("the bound", lambda: api.get("/queues/%2F/in").get("messages_dlx") == len(bodies) - 10, 60)
+        kit.publish(there, "in", [b"late"])
+        bind(here, "#")
+        assert (ready(there, "in"), ready(here, "out")) == (1, 0)
+        api.delete("/policies/%2F/bound")
+        wait_ready(there, "amq.dlq.in", len(bodies))
+        Ctl(node.http_port)("unpark_messages")
+        assert sorted(kit.bodies_of(kit.consume(here, "out", len(bodies) + 1))) == sorted([*bodies, b"late"])

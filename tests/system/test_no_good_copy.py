@@ -662,6 +662,7 @@ def test_server_that_is_far_behind():
             kit.declare(connection, "source", arguments={
                 "x-queue-type": "quorum", "x-overflow": "reject-publish", "x-dead-letter-strategy": "at-least-once",
                 "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "missing"})
+            Api(complete).put("/vhost-limits/%2F/max-queues", {"value": 3}, expect=204)     # The dead letter cannot be parked.
             kit.publish(connection, "source", [b"renamed message"])
             kit.wait_for("both have it", lambda: pass_through(connection, 20) or containing(lagging, FILES["queue"], b"renamed message"))
             kit.terminate(lagging)

@@ -5,11 +5,15 @@ import json
 import re
 import subprocess
 
+import pytest
+
 import kit
+import places
 from auth_kit import PERMISSIONS, add_user
 from ctl_kit import Ctl
 from http_api import Api
 from program_kit import require_browser
+from release_kit import binary_of, last_release
 
 SMALL = {"cluster.groups": 2}
 TO_DLX = {"x-dead-letter-exchange": "dlx"}
@@ -70,6 +74,93 @@ def test_dead_letters():
                 assert not any(key.startswith("x-parked-") for key in message.properties["headers"])
         kit.wait_for("the metric", lambda: not any(kit.metric(each, "warren_messages_parked") for each in cluster.nodes))
         assert not any(map(discarded, cluster.nodes))
+
+
+def test_corrected_settings(node):
+    """Parked dead letters follow a corrected policy by themselves, also with at-least-once and from the shared parking queue"""
+    api, long_name = Api(node), "q" * 255
+
+    def set_key(key, status):
+        api.put("/policies/%2F/dead", {"pattern": "^q", "definition": {"dead-letter-exchange": "", "dead-letter-routing-key": key}}, status)
+
+    set_key("mistyped", 201)
+    with kit.connected(node) as connection:
+        kit.declare(connection, "dead")
+        for queue, arguments in ("q1", {}), ("q2", {"x-dead-letter-strategy": "at-least-once"}), (long_name, {}):
+            kit.declare(connection, queue, arguments=arguments)
+            reject(connection, queue, [queue.encode()])
+        for queue in "amq.dlq.q1", "amq.dlq.q2", "amq.dlq-other":
+            assert parked(node, queue, 1)["x-parked-reason"] == "unroutable"
+        set_key("dead", 204)
+        arrived = {(message.body, message.fields["routing_key"]) for message in kit.consume(connection, "dead", 3)}
+        assert arrived == {(queue.encode(), "dead") for queue in ("q1", "q2", long_name)}
+
+
+def test_commit_without_its_exchange(node):
+    """The message is parked, and goes on by itself once the exchange is back and bound"""
+    with kit.connected(node) as connection:
+        connection.call(1, "exchange.declare", exchange="orders", type="fanout")
+        kit.publish(connection, "", [b"order"], "orders", mandatory=False, headers={"x-half-message": "1"})
+        connection.call(1, "exchange.delete", exchange="orders")
+        kit.publish(connection, "", [b""], mandatory=False, headers={"x-half-commit": "1"})
+        assert parked(node, "amq.dlq-exchange.orders", 1)["x-parked-reason"] == "no_exchange"
+        connection.call(1, "exchange.declare", exchange="orders", type="fanout")
+        bind(connection, "shipping", "orders")
+        assert kit.bodies_of(kit.consume(connection, "shipping", 1)) == [b"order"]
+
+
+def test_deduplication(node):
+    """A queue drops a delayed or half message that is sent on if it has the key, but never a dead letter that returns to it"""
+    with kit.connected(node) as connection:
+        connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", arguments={"x-delayed-type": "fanout"})
+        kit.declare(connection, "jobs", arguments={"x-message-deduplication": True, "x-cache-size": 100, "x-dead-letter-exchange": "later"})
+        kit.publish(connection, "jobs", [b"rejected"], headers={"x-deduplication-header": "rejected"})
+        connection.send(1, "basic.reject", delivery_tag=kit.get(connection, "jobs", no_ack=False).fields["delivery_tag"], requeue=False)
+        kit.publish(connection, "", [b"delayed"] * 2, "later", headers={"x-delay": 1, "x-deduplication-header": "delayed"})
+        kit.publish(connection, "", [b"half"], "later", mandatory=False,
+                    headers={"x-half-message": "1", "x-half-check-after": 100, "x-deduplication-header": "half"})
+        parked(node, "amq.dlq.jobs", 1)
+        parked(node, "amq.dlq-exchange.later", 3)
+        kit.publish(connection, "jobs", [b"half"], headers={"x-deduplication-header": "half"})
+        connection.call(1, "queue.bind", queue="jobs", exchange="later")
+        Ctl(node.http_port)("unpark_messages")
+        for queue in "amq.dlq.jobs", "amq.dlq-exchange.later":
+            kit.wait_for("their arrival", lambda: length(node, queue) == length(node, queue, "messages_dlx") == 0)
+        bodies = [message.body for message in iter(lambda: kit.get(connection, "jobs"), None)]
+        assert sorted(bodies) == [b"delayed", b"half", b"rejected"]
+
+
+def test_a_bound_parking_queue_publishes_nothing(node):
+    """Whoever may only read an exchange cannot publish its messages to it again through a parking queue"""
+    with kit.connected(node) as connection:
+        bind(connection, "payments", "amq.fanout")
+        bind(connection, "amq.dlq-exchange.mine", "amq.fanout")
+        kit.publish(connection, "", [b"payment"], "amq.fanout")
+        Ctl(node.http_port)("unpark_messages", code=65, says="0 messages were sent on")
+
+
+@pytest.mark.extended
+def test_rolling_upgrade():
+    """What has waited for a route under the last release is parked when the upgrade ends, and then goes on by itself"""
+    with places.running_cluster(binary=binary_of(last_release.LATEST), settings=SMALL) as cluster, kit.explained(cluster):
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "orders", arguments={**TO_DLX, "x-dead-letter-strategy": "at-least-once"})
+            connection.call(1, "exchange.declare", exchange="dlx", type="fanout", durable=True)
+            kit.publish(connection, "", [b"half"], "dlx", mandatory=False, headers={"x-half-message": "1"})
+            connection.call(1, "exchange.delete", exchange="dlx")
+            kit.publish(connection, "", [b""], mandatory=False, headers={"x-half-commit": "1"})
+        cluster.binary = str(kit.binary())
+        for node in cluster.nodes:
+            with kit.connected(node) as connection:
+                reject(connection, "orders", [node.name.encode()])
+            assert length(node, "amq.dlq.orders") is None
+            kit.restart(cluster, node)
+        parked(node, "amq.dlq.orders", 3)
+        parked(node, "amq.dlq-exchange.dlx", 1)
+        with kit.connected(node) as connection:
+            connection.call(1, "exchange.declare", exchange="dlx", type="fanout", durable=True)
+            bind(connection, "dead", "dlx")
+            assert set(kit.bodies_of(kit.consume(connection, "dead", 4))) == {b"half", *(each.name.encode() for each in cluster.nodes)}
 
 
 def test_limits_and_cycles():

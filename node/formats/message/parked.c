@@ -9,7 +9,8 @@ const char *parked_reason_name(enum parked_reason reason)
                                                       [PARKED_CYCLE] = "cycle",
                                                       [PARKED_DELIVERY_LIMIT] = "delivery_limit",
                                                       [PARKED_ABANDONED] = "abandoned",
-                                                      [PARKED_REJECTED] = "rejected"};
+                                                      [PARKED_REJECTED] = "rejected",
+                                                      [PARKED_NO_EXCHANGE] = "no_exchange"};
     CHECK(reason < PARKED_REASONS);
     return names[reason];
 }
@@ -24,6 +25,13 @@ struct parked_headers parked_headers_read(struct slice headers)
 {
     return (struct parked_headers){text_of(headers, "x-parked-reason"), text_of(headers, "x-parked-origin"),
                                    text_of(headers, "x-parked-destination"), text_of(headers, "x-parked-resume")};
+}
+
+bool parked_is_dead_letter(struct slice headers)
+{
+    struct parked_headers parked = parked_headers_read(headers);
+    return slice_is(parked.resume, PARKED_RESUME_ROUTE) && !slice_is(parked.reason, parked_reason_name(PARKED_ABANDONED)) &&
+           split_prefix(&parked.origin, "queue ") && slice_equal(parked.origin, text_of(headers, "x-last-death-queue"));
 }
 
 static bool is_replaced(struct slice key)

@@ -15,6 +15,7 @@ enum parked_reason {
     PARKED_DELIVERY_LIMIT,
     PARKED_ABANDONED,
     PARKED_REJECTED,
+    PARKED_NO_EXCHANGE,
     PARKED_REASONS
 };
 
@@ -32,6 +33,9 @@ const char *parked_reason_name(enum parked_reason reason);
 
 /* Returns the headers that the field table `headers` has, and borrows from it. */
 struct parked_headers parked_headers_read(struct slice headers);
+
+/* Returns true if the field table `headers` is that of a dead letter that was parked on its way to its exchange. */
+bool parked_is_dead_letter(struct slice headers);
 
 /* Appends the field table `headers` to `table`, with `parked` in place of those four headers. If `parked` is NULL,
  * leaves out all headers that begin with "x-parked-". */

@@ -42,7 +42,6 @@ static bool compose_dead_letter(struct forward_message *m, struct host *h, struc
     }
     m->owner = settings->origin.vhost_id;
     m->source_name = settings->origin.queue;
-    m->parks = settings->origin.parks;
     content = jms_dead_letter_prepare(b->params.topology, m->record->queue, settings, content, &m->prepared);
     return death_compose(&m->death, settings, content, m->record->code, b->io->clock_ms(b->io->self));
 }
@@ -97,8 +96,8 @@ void forward_message_publish(struct forward_message *m, struct publish *publish)
 {
     struct death *d = &m->death;
     uint8_t reason = m->record->code;
-    bool was_queued =
-        pending_kind_has(reason, PENDING_WAS_QUEUED) || m->record->redelivered || deaths_recent(d->content.bcc);
+    bool was_queued = (pending_kind_has(reason, PENDING_WAS_QUEUED) && !m->is_first_arrival) || m->record->redelivered ||
+                      deaths_recent(d->content.bcc);
     enum pending_if_full if_full = pending_kind_of(reason)->if_full;
     bool waits = if_full == IF_FULL_WAIT_OR_DEAD_LETTER || (if_full == IF_FULL_WAIT_IF_PERSISTENT && d->persistent);
     d->marks.producer.size = 0;
@@ -169,13 +168,19 @@ static bool owner_exists(const struct topology *t, const struct forward_message 
     return belongs_to_vhost(t, m);
 }
 
-/* With an explicit at-least-once, a dead letter waits for a binding. A committed half message waits only for a missing exchange. */
-static bool waits_for_route(const struct topology *t, const struct forward_message *m)
+static bool awaits_exchange(const struct topology *t, const struct forward_message *m)
 {
     const struct death *d = &m->death;
-    enum pending_if_missing if_missing = pending_kind_of(m->record->code)->if_missing;
-    if (if_missing == IF_MISSING_BY_STRATEGY) return d->at_least_once && !m->former && !m->parks;
-    return if_missing == IF_MISSING_AWAIT_EXCHANGE && d->exchange.size && !topology_exchange(t, d->vhost, d->exchange);
+    return pending_kind_of(m->record->code)->if_missing == IF_MISSING_AWAIT_EXCHANGE && d->exchange.size &&
+           !topology_exchange(t, d->vhost, d->exchange);
+}
+
+/* Where it cannot be parked, an at-least-once dead letter waits for a binding, and a half message for its exchange. */
+static bool waits_for_route(const struct host *h, const struct forward_message *m)
+{
+    if (parking_accepts(h, m)) return false;
+    if (pending_kind_of(m->record->code)->if_missing == IF_MISSING_BY_STRATEGY) return m->death.at_least_once && !m->former;
+    return awaits_exchange(h->broker->params.topology, m);
 }
 
 /* A restart of the whole cluster deletes non-durable exchanges, and the messages that became due meanwhile are routed
@@ -205,9 +210,12 @@ static enum forward_way found_or(const struct route *route, enum removal_reason 
 static enum forward_way found_or_parked(struct forward_message *m, struct host *h, struct route *route,
                                         enum removal_reason otherwise, enum removal_reason *reason)
 {
-    if (found_or(route, otherwise, reason) == FORWARD_WAY_FOUND) return FORWARD_WAY_FOUND;
-    if (!parking_accepts(h, m)) return FORWARD_WAY_NONE;
+    enum forward_way way = found_or(route, otherwise, reason);
+    /* An exchange's history is no destination for a dead letter: later messages displace it. */
+    bool has_no_way = pending_kind_is_dead_letter(m->record->code) ? route_goes_nowhere(route) : way == FORWARD_WAY_NONE;
+    if (!has_no_way || !parking_accepts(h, m)) return way;
     m->lacks_route = true;
+    if (awaits_exchange(h->broker->params.topology, m)) return parking_route(m, h, PARKED_NO_EXCHANGE, route);
     return parking_route(m, h, otherwise == REMOVED_CYCLE ? PARKED_CYCLE : PARKED_UNROUTABLE, route);
 }
 
@@ -332,8 +340,8 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     if (pending_kind_has(e->code, PENDING_TO_RETAINED)) return route_to_retained(t, m, route);
     if (!route_by_bindings(h, m, route)) return may_wait(m) ? FORWARD_WAY_LATER : FORWARD_WAY_UNFINISHED;
     if (route_goes_nowhere(route) && awaits_declaration(h, m)) return FORWARD_WAY_LATER;
-    if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
-        return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or_parked(m, h, route, REMOVED_UNROUTABLE, reason);
+    if (route_goes_nowhere(route))
+        return waits_for_route(h, m) ? FORWARD_WAY_LATER : found_or_parked(m, h, route, REMOVED_UNROUTABLE, reason);
     if (dead) leave_out_cycles(t, &m->death, route);
     if (evades_quota(h->broker, m, route) || !charge_stores(h->broker, m, route)) return FORWARD_WAY_LATER;
     return found_or_parked(m, h, route, REMOVED_CYCLE, reason);

@@ -23,7 +23,7 @@ struct forward_message {
     struct slice source_name; /* of the queue that a dead letter or a resumed message has left */
     uint8_t detail;           /* enum forward_detail; routing sets it unless it is FORWARD_DETAIL_WAITS */
     bool lacks_route;         /* It is parked for that reason, so the topology must be a confirmed one. */
-    bool parks;               /* a dead letter that is parked without waiting for a route */
+    bool is_first_arrival;    /* It is sent on, and has been in no queue but its parking queue. */
     bool composed;  /* false: its headers do not parse, or the dead-letter settings of its queue are unknown */
     bool former;    /* a dead letter whose queue, or the queue's dead-letter exchange, has been removed */
     uint64_t owner; /* the ID of its vhost; for a delayed message, perhaps of its exchange */

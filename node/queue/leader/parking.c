@@ -7,6 +7,7 @@
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/port/port.h"
+#include "router/dead_letter_queue.h"
 #include "router/members.h"
 #include "router/parking.h"
 
@@ -132,6 +133,29 @@ static struct slice queue_of_origin(struct slice parking, struct slice origin)
     return slice_is(parking, PARKING_SHARED_QUEUE) && split_prefix(&origin, "queue ") ? origin : (struct slice){0};
 }
 
+/* A dead letter follows the current settings of its queue, so that correcting them gives it a route. A message that a
+ * binding or a move has put beside those of an exchange must not reach the exchange that it came through again. */
+static void choose_exchange(const struct topology *t, struct slice parking, struct death *d)
+{
+    struct parked_headers parked = parked_headers_read(d->headers);
+    struct parking_source source = parking_source_of(parking);
+    const struct queue_record *queue = NULL;
+    struct queue_settings settings;
+    d->uses_cc = true;
+    if (source.kind == PARKING_OF_EXCHANGE && !parked.resume.size) d->content.exchange = source.name;
+    if (parked_is_dead_letter(d->headers)) queue = topology_queue(t, d->vhost, queue_of_origin(parking, parked.origin));
+    if (queue && queue_record_dead_letter_settings(t, queue, &settings) && !dead_letter_queue_is_target(&settings) &&
+        settings.dead_letter_exchange.size <= TOPOLOGY_NAME_MAX && settings.dead_letter_routing_key.size <= TOPOLOGY_NAME_MAX) {
+        d->content.exchange = settings.dead_letter_exchange;
+        if (settings.dead_letter_routing_key.data) {
+            d->content.routing_key = settings.dead_letter_routing_key;
+            d->content.bcc = (struct slice){0};
+            d->uses_cc = false;
+        }
+    }
+    d->exchange = d->content.exchange;
+}
+
 bool parking_find_destination(struct topology *t, struct slice parking, struct death *d, struct route *route)
 {
     struct parked_headers parked = parked_headers_read(d->headers);
@@ -142,8 +166,7 @@ bool parking_find_destination(struct topology *t, struct slice parking, struct d
         return queue != NULL;
     }
     int64_t steps = ROUTE_SELECTOR_STEPS_MAX;
-    d->exchange = d->content.exchange;
-    d->uses_cc = true;
+    choose_exchange(t, parking, d);
     return death_route(t, d, route, NULL, &steps) && !route_goes_nowhere(route);
 }
 
@@ -214,6 +237,22 @@ static void compose_parked(struct forward_message *m, const struct topology *t, 
     buf_close(&destination);
 }
 
+static void compose_resumed(struct forward_message *m, const struct topology *t)
+{
+    struct death *d = &m->death;
+    struct amqp_marks marks;
+    struct parked_headers parked = parked_headers_read(d->headers);
+    if (slice_is(parked.resume, PARKED_RESUME_ROUTE)) {
+        choose_exchange(t, m->source_name, d);
+        /* No queue has seen the deduplication key of a delayed or half message yet. That of a dead letter is known. */
+        m->is_first_arrival = !amqp_table_find(d->headers, "x-death", &(struct amqp_value){0});
+    }
+    /* It is committed now, so it takes the key that a mere record of its transaction leaves alone. */
+    if (slice_is(parked.reason, parked_reason_name(PARKED_ABANDONED)) && amqp_marks_find(d->headers, &marks))
+        d->marks.key = marks.key;
+    replace_headers(m, NULL);
+}
+
 void parking_compose(struct forward_message *m, const struct host *h, uint8_t detail, const struct queue_record *target)
 {
     bool is_parked = target && detail >= FORWARD_DETAIL_PARKED && detail < FORWARD_DETAIL_PARKED + PARKED_REASONS;
@@ -221,5 +260,5 @@ void parking_compose(struct forward_message *m, const struct host *h, uint8_t de
     if (is_parked || detail == FORWARD_DETAIL_RETURNED) m->death.ttl_ms = UINT64_MAX;
     if (!m->composed) return;
     if (is_parked) compose_parked(m, h->broker->params.topology, detail - FORWARD_DETAIL_PARKED, target);
-    else if (m->record->code == PENDING_RESUMED && detail != FORWARD_DETAIL_RETURNED) replace_headers(m, NULL);
+    else if (m->record->code == PENDING_RESUMED && detail != FORWARD_DETAIL_RETURNED) compose_resumed(m, h->broker->params.topology);
 }

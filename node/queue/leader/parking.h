@@ -23,7 +23,7 @@ enum forward_way parking_route_resumed(struct forward_message *m, struct host *h
  * the vhost's limit of queues. */
 bool parking_declare(const struct forward_message *m, struct host *h);
 
-/* Adds or removes the headers of a parked message, as the `detail` of its lane to the queue `target` says. `target` is
+/* Adds the headers of a parked message, or prepares it for being sent on, as the `detail` of its lane to the queue `target` says. `target` is
  * NULL for a lane to exchanges. */
 void parking_compose(struct forward_message *m, const struct host *h, uint8_t detail, const struct queue_record *target);
 

@@ -16,7 +16,6 @@ enum {
 
 struct watched_queue {
     uint64_t id;
-    enum parking_source_kind kind;
     uint64_t topology_version, enqueued; /* when its last complete search began */
     uint64_t next_ms;                    /* the earliest time of the next one */
 };
@@ -33,8 +32,9 @@ static bool awaits_route(void *arg, struct slice content)
     struct content message;
     struct amqp_properties_brief brief;
     if (!content_decode(content, &message) || amqp_properties_brief(message.properties, &brief)) return false;
-    struct parked_headers parked = parked_headers_read(brief.headers);
-    return slice_is(parked.resume, PARKED_RESUME_ROUTE) && slice_is(parked.reason, parked_reason_name(PARKED_UNROUTABLE));
+    struct slice reason = parked_headers_read(brief.headers).reason;
+    if (slice_is(reason, parked_reason_name(PARKED_NO_EXCHANGE))) return true;
+    return slice_is(reason, parked_reason_name(PARKED_UNROUTABLE)) && parked_is_dead_letter(brief.headers);
 }
 
 static void list_new_queues(struct parking_watch *w, const struct topology *t)
@@ -44,7 +44,7 @@ static void list_new_queues(struct parking_watch *w, const struct topology *t)
         if (!queue) w->cursor = topology_last_queue_id(t) + 1;
         if (!queue || !parking_is_queue(queue->name)) continue;
         w->queues = mem_grow(w->queues, &w->capacity, w->count + 1, sizeof *w->queues);
-        w->queues[w->count++] = (struct watched_queue){.id = queue->id, .kind = parking_source_of(queue->name).kind};
+        w->queues[w->count++] = (struct watched_queue){.id = queue->id};
     }
 }
 
@@ -61,7 +61,7 @@ static void start_if_due(struct host *h, struct parking_watch *w, size_t index)
     const struct watched_queue *q = &w->queues[index];
     uint64_t version = topology_version(h->broker->params.topology);
     struct queue_stat stat;
-    if (q->kind != PARKING_OF_QUEUE || h->broker->now_ms < q->next_ms) return;
+    if (h->broker->now_ms < q->next_ms) return;
     if (!queue_machine_stat(h->queues, q->id, &stat) || !stat.ready) return;
     if (q->topology_version == version && q->enqueued == stat.counts.enqueued) return;
     w->search = mem_alloc(sizeof *w->search);

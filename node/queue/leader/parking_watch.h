@@ -1,4 +1,5 @@
 /* Sends parked dead letters on once they have a route, so that a dead-letter queue may be bound after its first message.
+ * It does the same for half messages whose exchange was missing.
  *
  * Other parked messages wait for an operator: a later subscriber must not get a delayed message, and nobody has decided
  * the transaction of an abandoned one. Nothing here has to survive a change of leader.

@@ -22,8 +22,7 @@ enum {
     MORE_TRACE = 64,  /* from level 10 on */
     MORE_RULES = 128, /* from level 13 on */
 };
-/* These need level 16. */
-enum { OVERFLOW_BYTE_PARKS = 128, STRATEGY_AT_LEAST_ONCE = 1, STRATEGY_PARKS = 2 };
+enum { OVERFLOW_BYTE_PARKS = 128 /* from level 16 on */ };
 enum { RULES_CLEANUP = 128 /* a stream's segment age and compaction follow the rules; from level 14 on */ };
 _Static_assert(!(QUEUE_RULES & RULES_CLEANUP), "they share a byte");
 
@@ -208,7 +207,7 @@ void queue_settings_encode(struct buf *b, const struct queue_settings *s)
         buf_put_short(b, s->origin.vhost);
         buf_put_short(b, s->origin.queue);
         buf_put_varint(b, s->origin.vhost_id);
-        buf_put_u8(b, (s->origin.at_least_once ? STRATEGY_AT_LEAST_ONCE : 0) | (s->origin.parks ? STRATEGY_PARKS : 0));
+        buf_put_u8(b, s->origin.at_least_once);
     }
     if (s->trace.key.size) encode_trace(b, &s->trace);
     if (more_of(s) & MORE_RULES) buf_put_u8(b, s->rules | (has_cleanup(s) ? RULES_CLEANUP : 0));
@@ -221,9 +220,7 @@ static void decode_origin(struct reader *r, struct queue_settings *s)
     s->origin.vhost = reader_bytes(r, reader_u8(r));
     s->origin.queue = reader_bytes(r, reader_u8(r));
     s->origin.vhost_id = reader_varint(r);
-    uint8_t strategy = reader_u8(r);
-    s->origin.at_least_once = strategy;
-    s->origin.parks = strategy & STRATEGY_PARKS;
+    s->origin.at_least_once = reader_u8(r);
     if (!s->origin.queue.data || !s->has_dead_letter_exchange) reader_fail(r);
 }
 

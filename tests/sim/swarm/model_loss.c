@@ -171,14 +171,14 @@ static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum 
     unsigned source = PARKED_BY_EXCHANGE | (exchange == X_DEFAULT ? 1u << place.key : 0);
     if ((delayed || how == RELEASED) && stays_parked(s, source, place.at_ms)) return true;
     if (delayed) needs_route = one_target && parks && !may_be_deleted_with_exchange(s, exchange, place.at_ms);
-    if (exchange == X_HISTORY && how != AT_LEAST_ONCE) needs_route = false;
+    if (exchange == X_HISTORY && how < AT_LEAST_ONCE) needs_route = false;
     for (place.queue = 0; place.queue < s->h->plan->queue_count; place.queue++) {
         if (!(targets >> place.queue & 1)) continue;
         if (!needs_route && may_lack_route(s, exchange, place.queue, place.at_ms, until_ms)) continue;
         bool discards = how == AT_MOST_ONCE || (how == PARKING && !parks);
         if (discards && may_refuse(s->h, place.queue, place.at_ms, until_ms)) continue;
         if (how >= AT_MOST_ONCE && place.died_in >> place.queue & 1) { /* a cycle without a rejection */
-            if (how == AT_MOST_ONCE || !parks || !one_target || exchange == X_HISTORY) continue;
+            if (how == AT_MOST_ONCE || !parks || !one_target) continue;
             place.died_in = 0; /* It is parked, and sending it on begins a new path. */
         }
         if (leaves_queue(s, place) || (delayed && delayed_message_overflows(s, place))) continue;

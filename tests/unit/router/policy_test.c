@@ -458,7 +458,6 @@ static void only_what_nobody_has_set_parks_and_only_after_the_upgrade(void **sta
     assert_int_equal(jms_settings(t, "amq.dlq.orders", true).max_length, QUEUE_NO_LIMIT);
     raise_level(t, LEVEL_OF_VERSION_1_3);
     assert_true(settings_with(t, dead_letters).origin.at_least_once);
-    assert_true(settings_with(t, dead_letters).origin.parks);
     assert_true(settings_with(t, quorum).parks_at_delivery_limit);
     assert_int_equal(jms_settings(t, "amq.dlq-exchange.later", true).max_length, PARKED_MESSAGES_MAX);
     assert_int_equal(jms_settings(t, "amq.dlq-other", true).overflow, OVERFLOW_REJECT_PUBLISH);
