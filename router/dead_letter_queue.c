@@ -4,12 +4,7 @@
 
 static bool fits_behind_prefix(struct slice name)
 {
-    return strlen(DEAD_LETTER_QUEUE_PREFIX) + name.size <= TOPOLOGY_NAME_MAX;
-}
-
-bool dead_letter_queue_has_name(struct slice name)
-{
-    return parking_is_queue(name);
+    return strlen(PARKING_QUEUE_PREFIX) + name.size <= TOPOLOGY_NAME_MAX;
 }
 
 /* A policy's pattern for a queue often matches its dead-letter queue too. That does not show that its author may read
@@ -17,7 +12,7 @@ bool dead_letter_queue_has_name(struct slice name)
  * the queue has no consumer. */
 bool dead_letter_queue_ignores_key(struct slice name, const char *key)
 {
-    if (!dead_letter_queue_has_name(name)) return false;
+    if (!parking_is_queue(name)) return false;
     struct slice text = slice_str(key);
     return split_begins(text, "dead-letter-") || slice_is(text, "delivery-limit") || slice_is(text, "expires");
 }
@@ -32,19 +27,19 @@ static bool is_aimed_at_dead_letters(struct slice pattern)
 
 bool dead_letter_queue_ignores_limit(struct slice name, const char *key, struct slice pattern)
 {
-    if (!dead_letter_queue_has_name(name) || is_aimed_at_dead_letters(pattern)) return false;
+    if (!parking_is_queue(name) || is_aimed_at_dead_letters(pattern)) return false;
     struct slice text = slice_str(key);
     return slice_is(text, "message-ttl") || split_begins(text, "max-length");
 }
 
 void dead_letter_queue_apply(const struct queue_record *queue, bool has_delivery_limit, struct queue_settings *settings)
 {
-    if (!queue->durable || queue->auto_delete || settings->is_log || dead_letter_queue_has_name(queue->name)) return;
+    if (!queue->durable || queue->auto_delete || settings->is_log || parking_is_queue(queue->name)) return;
     if (!settings->has_dead_letter_exchange) {
         if (!fits_behind_prefix(queue->name)) return; /* A limit without a dead-letter queue would discard messages. */
         settings->has_dead_letter_exchange = true;
         settings->dead_letter_exchange = slice_str("");
-        settings->dead_letter_routing_key = slice_str(DEAD_LETTER_QUEUE_PREFIX);
+        settings->dead_letter_routing_key = slice_str(PARKING_QUEUE_PREFIX);
         settings->origin.at_least_once = true;
         if (!has_delivery_limit) settings->delivery_limit = DEAD_LETTER_QUEUE_DELIVERY_LIMIT;
     }
@@ -54,5 +49,5 @@ void dead_letter_queue_apply(const struct queue_record *queue, bool has_delivery
 bool dead_letter_queue_is_target(const struct queue_settings *settings)
 {
     return !settings->dead_letter_exchange.size && fits_behind_prefix(settings->origin.queue) &&
-           slice_is(settings->dead_letter_routing_key, DEAD_LETTER_QUEUE_PREFIX);
+           slice_is(settings->dead_letter_routing_key, PARKING_QUEUE_PREFIX);
 }

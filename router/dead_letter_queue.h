@@ -8,15 +8,11 @@
 
 #include "router/parking.h"
 
-#define DEAD_LETTER_QUEUE_PREFIX PARKING_QUEUE_PREFIX
 /* A boolean policy key. With "x-" in front it is a queue argument, which other declarations need not repeat. */
 #define DEAD_LETTER_QUEUE_KEY "jms-dead-letters"
 #define DEAD_LETTER_QUEUE_ARGUMENT "x-jms-dead-letters"
 
 enum { DEAD_LETTER_QUEUE_DELIVERY_LIMIT = 6 /* redeliveries, as in ActiveMQ */ };
-
-/* Returns true for the name of any parking queue. */
-bool dead_letter_queue_has_name(struct slice name);
 
 /* Returns true if the queue `name` is a dead-letter queue to which this policy key does not apply. */
 bool dead_letter_queue_ignores_key(struct slice name, const char *key);

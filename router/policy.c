@@ -698,7 +698,7 @@ bool policy_queue_arguments(const struct topology *t, const struct queue_record 
     if (out->retry_delays.count || out->retry_multiplier > 0) complete_retry(&m, queue, out);
     if (out->defaults && !out->is_log) follow_rabbitmq_4(&m, queue, out);
     if (level >= LEVEL_OF_VERSION_1 && !out->is_log) jms_apply_defaults(queue, out);
-    if (dead_letter_queue_has_name(queue->name)) lift_delivery_limit(queue, out);
+    if (parking_is_queue(queue->name)) lift_delivery_limit(queue, out);
     if (level >= LEVEL_OF_VERSION_1_1) add_jms_failure_defaults(t, &m, queue, out);
     if (level >= LEVEL_OF_VERSION_1_3)
         parking_apply_defaults(queue, is_set(&m, queue, "dead-letter-strategy"), is_set(&m, queue, "delivery-limit"), out);

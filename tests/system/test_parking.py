@@ -163,6 +163,15 @@ def test_rolling_upgrade():
             assert set(kit.bodies_of(kit.consume(connection, "dead", 4))) == {b"half", *(each.name.encode() for each in cluster.nodes)}
 
 
+def test_discarding_on_purpose(node):
+    """A length limit of 0 on a parking queue discards what would be parked, as the upgrade notes say"""
+    Api(node).put("/policies/%2F/discard", {"pattern": r"^amq\.dlq-exchange\.later$", "definition": {"max-length": 0}})
+    with kit.connected(node) as connection:
+        connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", arguments={"x-delayed-type": "fanout"})
+        kit.publish(connection, "", kit.numbered(3), "later", headers={"x-delay": 1})
+    kit.wait_for("the discards", lambda: discarded(node) == {"length_limit": 3})
+
+
 def test_limits_and_cycles():
     """A default delivery limit and a cycle park a message, and settings that somebody has made still discard it"""
     with kit.cluster(nodes=1, settings=SMALL) as cluster, kit.connected(cluster.nodes[0]) as connection:

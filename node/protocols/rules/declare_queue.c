@@ -5,7 +5,7 @@
 #include "node/protocols/rules/declare_internal.h"
 #include "node/protocols/rules/object_budget.h"
 #include "router/cluster_settings.h"
-#include "router/dead_letter_queue.h"
+#include "router/parking.h"
 #include "router/policy.h"
 #include "router/queue_arguments.h"
 #include "router/queue_defaults.h"
@@ -117,7 +117,7 @@ static enum rule_result choose_name(struct principal *p, const struct queue_requ
     struct slice *name = &plan->command.name;
     if (name->size) {
         bool restored = p->kind != PRINCIPAL_CLIENT && split_begins(*name, generated_prefix);
-        if (!declare_name_is_reserved(*name) || restored || dead_letter_queue_has_name(*name)) return RULE_DONE;
+        if (!declare_name_is_reserved(*name) || restored || parking_is_queue(*name)) return RULE_DONE;
         return rule_refuse(refusal, REFUSED_ACCESS, "queue name '%.*s' contains reserved prefix 'amq.*'",
                            SLICE_ARG(*name));
     }

@@ -478,7 +478,7 @@ static void the_default_of_jms_waits_for_the_upgrade(void **state)
     assert_true(has_jms_default(t, "orders", true));
     assert_false(has_jms_default(t, "orders", false));
     assert_false(has_jms_default(t, "amq.dlq.orders", true));
-    assert_true(has_jms_default(t, memset(name, 'x', TOPOLOGY_NAME_MAX - strlen(DEAD_LETTER_QUEUE_PREFIX)), true));
+    assert_true(has_jms_default(t, memset(name, 'x', TOPOLOGY_NAME_MAX - strlen(PARKING_QUEUE_PREFIX)), true));
     name[strlen(name)] = 'x';
     assert_false(has_jms_default(t, name, true));
     assert_true(slice_is(parking_source_of(S("amq.dlq.amq.dlq.orders")).name, "orders"));

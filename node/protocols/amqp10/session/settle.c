@@ -5,7 +5,7 @@
 #include "node/protocols/common/amqp10_delivery.h"
 #include "node/protocols/rules/link_claim.h"
 #include "node/queue/machine/annotations.h"
-#include "router/dead_letter_queue.h"
+#include "router/parking.h"
 
 enum { DEAD_LETTER_PAUSE_MS = 60000 /* until a dead letter that a client has given up on is delivered again */ };
 
@@ -176,7 +176,7 @@ static bool is_last_queue(const struct amqp10_link *link)
 {
     struct slice name = amqp10_name_slice(&link->queue_name);
     struct amqp_value exchange;
-    if (!dead_letter_queue_has_name(name)) return false;
+    if (!parking_is_queue(name)) return false;
     const struct queue_record *queue = access_find_queue(&link->session->connection->principal, name);
     return queue && !amqp_table_find(queue->arguments, "x-dead-letter-exchange", &exchange);
 }

@@ -5,7 +5,7 @@
 #include "node/protocols/amqp10/session/sections.h"
 #include "node/protocols/common/transaction_quota.h"
 #include "router/vhost_quota.h"
-#include "router/dead_letter_queue.h"
+#include "router/parking.h"
 
 #define CONDITION_ROLLBACK "amqp:transaction:rollback"
 
@@ -50,7 +50,7 @@ bool amqp10_transaction_may_drop(const struct amqp10_address *to)
 {
     struct slice name = amqp10_name_slice(&to->key);
     return to->is_jms_topic ||
-           (to->kind == AMQP10_ADDRESS_QUEUE && declare_name_is_reserved(name) && !dead_letter_queue_has_name(name));
+           (to->kind == AMQP10_ADDRESS_QUEUE && declare_name_is_reserved(name) && !parking_is_queue(name));
 }
 
 bool amqp10_transaction_hold_message(struct amqp10_transaction *t, const struct amqp10_address *to,

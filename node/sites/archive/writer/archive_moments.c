@@ -5,7 +5,7 @@
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/port_id.h"
 #include "node/sites/archive/writer/archive_writer.h"
-#include "router/dead_letter_queue.h"
+#include "router/parking.h"
 
 enum { NAMES_SPARE = 10000 }; /* of deleted queues that are remembered at least */
 
@@ -32,7 +32,7 @@ void queue_names_close(struct queue_names *names)
 
 static bool has_generated_name(struct slice name)
 {
-    return (declared_is_generated(name) && !dead_letter_queue_has_name(name)) || topology_is_reply_queue(name);
+    return (declared_is_generated(name) && !parking_is_queue(name)) || topology_is_reply_queue(name);
 }
 
 /* Temporary queues come and go all the time, and would crowd out the moments that matter. */
