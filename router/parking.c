@@ -31,6 +31,13 @@ struct slice parking_queue_name(struct parking_source source, struct buf *space)
     return buf_slice(space);
 }
 
+/* The queues of MQTT are marked as auto-delete, but last as long as their sessions do. */
+static bool is_temporary(const struct queue_record *queue)
+{
+    bool is_of_mqtt = split_begins(queue->name, TOPOLOGY_MQTT_QUEUE_PREFIX) || split_begins(queue->name, TOPOLOGY_MQTT_SHARE_PREFIX);
+    return queue->exclusive || (queue->auto_delete && !is_of_mqtt);
+}
+
 void parking_apply_defaults(const struct queue_record *queue, bool has_strategy, bool has_delivery_limit,
                             struct queue_settings *settings)
 {
@@ -41,7 +48,7 @@ void parking_apply_defaults(const struct queue_record *queue, bool has_strategy,
         settings->overflow = OVERFLOW_REJECT_PUBLISH;
     }
     /* Each temporary queue would leave a parking queue behind, which its exclusive owner could not keep to itself. */
-    if (queue->exclusive || queue->auto_delete) return;
+    if (is_temporary(queue)) return;
     if (!settings->has_dead_letter_exchange) {
         settings->parks_at_delivery_limit = settings->delivery_limit >= 0 && !has_delivery_limit;
     } else if (!has_strategy) {

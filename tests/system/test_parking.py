@@ -12,6 +12,7 @@ import places
 from auth_kit import PERMISSIONS, add_user
 from ctl_kit import Ctl
 from http_api import Api
+from mqtt_kit import logged_in, mqtt_cluster
 from program_kit import require_browser
 from release_kit import binary_of, last_release
 
@@ -170,6 +171,19 @@ def test_discarding_on_purpose(node):
         connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", arguments={"x-delayed-type": "fanout"})
         kit.publish(connection, "", kit.numbered(3), "later", headers={"x-delay": 1})
     kit.wait_for("the discards", lambda: discarded(node) == {"length_limit": 3})
+
+
+def test_mqtt_session():
+    """The queue of an MQTT session parks its dead letters, although it is marked as auto-delete"""
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        Api(node).put("/policies/%2F/dead", {"pattern": "^mqtt-", "definition": {"dead-letter-exchange": "dlx", "max-length": 0}})
+        device = logged_in(node, "device", clean=False, version=4)
+        device.subscribe("orders")
+        device.close()
+        kit.wait_for("the device is away", lambda: length(node, "mqtt-subscription-deviceqos1", "consumers") == 0)
+        logged_in(node, "shop").publish("orders", b"order", qos=1)
+        assert parked(node, "amq.dlq.mqtt-subscription-deviceqos1", 1)["x-parked-reason"] == "unroutable"
 
 
 def test_limits_and_cycles():
