@@ -146,11 +146,53 @@ OWN_AMQP = """connection.* channel.* access.request basic.cancel* basic.ack basi
 OWN_STOMP = "ACK NACK UNSUBSCRIBE COMMIT ABORT DISCONNECT".split()
 OWN_STREAM = """peer_properties sasl_* tune close heartbeat exchange_command_versions publish delete_publisher credit unsubscribe
     consumer_update""".split()
-# The commands that read, besides those whose names say so. A command can show only what the routes return.
-COMMANDS = ["browse_messages team.queue", "peek team.queue 1", "explain queue team.queue", "explain message team.exchange k", "trace k",
-            "quorum_status team.queue", "stream_status team.stream", "list_stream_tracking team.stream", "list_user_permissions maker",
-            "list_policies_that_match team.queue", "export_definitions -", "search_messages", "report", "environment", "memory_top",
-            "log_tail", "alarms"]
+OWN_AMQP10 = "open begin flow disposition detach end close".split()
+OWN_MQTT = "connack pub[ar]* pubcomp suback unsub* ping* disconnect auth".split()
+# The performatives that the rows with a "send" or "receive" make.
+AMQP10_IN_ROWS = ["attach", "transfer"]
+# The commands of warrenctl that read. They run as the first tenant, and must show nothing of the second.
+COMMANDS = [
+    "browse_messages team.queue", "peek team.queue 1", "explain queue team.queue", "explain message team.exchange k", "trace k",
+    "quorum_status team.queue", "stream_status team.stream", "list_stream_tracking team.stream", "list_user_permissions maker",
+    "list_user_topic_permissions maker", "list_policies_that_match team.queue", "export_definitions -", "list_kafka_offsets team.group",
+    "list_kafka_members team.group", "list_stream_group_consumers --stream team.stream --reference team", "check_port_listener 1",
+    "check_protocol_listener amqp", "list_user_limits --global", "list_vhost_limits --global",
+    "check_for_quorum_queues_without_an_elected_leader .*", *"""
+    alarms certificates check_alarms check_certificate_expiration check_data_integrity check_if_any_deprecated_features_are_used
+    check_if_cluster_has_classic_queue_mirroring_policy check_if_degraded check_if_metadata_store_is_initialized
+    check_if_metadata_store_is_initialized_with_data check_if_new_quorum_queue_replicas_have_finished_initial_sync
+    check_if_node_is_in_service check_if_node_is_mirror_sync_critical check_if_node_is_quorum_critical check_local_alarms check_running
+    check_secret_rotation check_virtual_hosts check_zone_loss cluster_status command_line_arguments coordinator_status discover_peers
+    environment erlang_version federation_status has_reached_target_cluster_size is_booting is_running list list_bindings list_channels
+    list_connections list_consumers list_damaged_messages list_damaged_replicas list_deprecated_features list_exchanges
+    list_feature_flags list_global_parameters list_half_messages list_kafka_groups list_kafka_topics list_kafka_transactions
+    list_link_cleanups list_mqtt_connections list_mqtt_sessions list_node_auth_attempt_stats list_operator_policies list_parameters
+    list_permissions list_policies list_queues list_retained_messages list_stream_connections list_stream_consumer_groups
+    list_stream_consumers list_stream_publishers list_topic_permissions list_unresponsive_queues list_users list_vhosts listeners
+    log_location log_tail memory_breakdown memory_top message_size_stats message_totals metadata_store_status node_health_check ping
+    placement report search_messages server_version shovel_status status tls_versions""".split()]
+# The other commands that ask a node. They change something, wait, write files, or are not supported. The rows of their routes cover them.
+OTHER_COMMANDS = """
+    abort_kafka_transaction activate_free_disk_space_monitoring activate_stream_consumer add_member add_replica add_super_stream add_user
+    add_vhost archive authenticate_user await_online_nodes await_online_quorum_plus_one await_online_synchronized_mirror await_settled
+    await_startup backup cancel_sync_queue change_cluster_node_type change_password check_port_connectivity clear_global_parameter
+    clear_operator_policy clear_parameter clear_password clear_permissions clear_policy clear_preferred_leaders clear_topic_permissions
+    clear_user_limits clear_vhost_limits close_all_connections close_all_user_connections close_connection consume_event_stream
+    deactivate_free_disk_space_monitoring delete_kafka_group delete_member delete_messages delete_mqtt_session delete_queue delete_replica
+    delete_retained_messages delete_shovel delete_stream_tracking delete_super_stream delete_user delete_vhost directories disable
+    disable_auth_attempt_source_tracking disable_vhost_deletion_protection discard_damaged_messages download_message drain drain_zone drill
+    enable enable_auth_attempt_source_tracking enable_feature_flag enable_vhost_deletion_protection erlang_cookie_hash erlang_cookie_sources
+    eval eval_file exec explain_token export_messages force_boot force_checkpoint force_gc force_reset force_standalone_khepri_boot
+    forget_cluster_node grow grow_to_count haproxy-config import_definitions import_messages is_enabled join_cluster leave_cluster
+    log_tail_stream maybe_stuck migrate move_messages move_queue observer pause_queue post_upgrade purge_queue rebalance
+    reclaim_quorum_memory reconcile_vhosts recover remote_shell remove_classic_queue_mirroring_from_policies rename_cluster_node
+    replay_messages reset reset_kafka_offsets reset_node_auth_attempt_metrics reset_offset reset_stats_db resolve_hostname
+    restart_federation_link restart_shovel restart_stream restart_vhost restore resume_listeners resume_queue return_messages revive
+    revive_zone rolling rotate_logs runtime_thread_stats schema_info scrub set set_aside set_cluster_name set_disk_free_limit
+    set_global_parameter set_log_level set_operator_policy set_parameter set_permissions set_permissions_globally set_policy
+    set_preferred_leaders set_stream_retention_policy set_topic_permissions set_user_limits set_user_tags set_vhost_limits set_vhost_tags
+    set_vm_memory_high_watermark shrink shutdown standby start_app start_links stop stop_app support_bundle suspend_listeners sync_queue
+    trace_off trace_on transfer_leadership unpark_messages update_cluster_nodes update_vhost_metadata upgrade wait""".split()
 
 TABLE = [
     # Vhosts, queues, exchanges and messages: permissions decide, whatever the tag and the protocol.
@@ -229,7 +271,7 @@ TABLE = [
     Row(WRITE, mqtt=("retain", "any")),
     Row(EVERYBODY, "GET /api/mqtt/sessions"),
     Row(MEMBERS, "GET /api/mqtt/sessions/{v}"),
-    Row(CONFIGURE & READ, "DELETE /api/mqtt/sessions/{v}/team-absent", succeeds=False),
+    Row(CONFIGURE & READ, "DELETE /api/mqtt/sessions/{v}/team-none", succeeds=False),
     Row(frozenset(), "DELETE /api/mqtt/sessions/{v}/any", succeeds=False),
     Row(READ, "GET /api/mqtt/retained/{v}"),
     Row(WRITE, "DELETE /api/mqtt/retained/{v}/none", succeeds=False),

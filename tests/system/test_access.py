@@ -298,9 +298,8 @@ NOT_OF_TENANTS = {"client_port", "Last Log Index", "Last Written", "Last Applied
 # Runs the commands that read in one process, without a vhost and with the first tenant's.
 READING_COMMANDS = """
 import sys
-from ctl import commands, main
-names = [name for name in " ".join(commands.FAMILIES.values()).split() if name.startswith("list_") or name.endswith(("status", "totals"))]
-for line in *names, *sys.argv[2:]:
+from ctl import main
+for line in sys.argv[2:]:
     print("command", line, flush=True)
     for vhost in [], ["--vhost=shop"]:
         main.main(["warrenctl", sys.argv[1], *line.split(), *vhost])
@@ -346,7 +345,7 @@ def marks_seen_by(user: str, node: Node, attempts: dict[str, tuple[Attempt, List
                 restore(api, row)
     run = subprocess.run([sys.executable, "-c", READING_COMMANDS, f"--url=http://{user}:{user}@{node.host}:{node.http_port}", *COMMANDS],
                          cwd=ROOT / "ha", capture_output=True, check=True)
-    assert run.stdout.count(b"command ") > 30, "the commands have run"
+    assert run.stdout.count(b"command ") >= len(COMMANDS), "the commands have run"
     note("a command", run.stdout + run.stderr)
     return seen
 
@@ -411,9 +410,10 @@ def test_leaderless_queues_of_another_tenant() -> None:
 
 
 def test_every_request_has_a_row() -> None:
-    """Each request of AMQP 0-9-1, STOMP, the stream protocol and Kafka is in the table of access cases, or is listed as needing none"""
-    def check(files: str, pattern: str, known: list[str]) -> None:
-        served = {name.lower() for path in ROOT.glob(files) for name in re.findall(pattern, path.read_text())}
+    """Each request of each protocol is in the table of access cases, or is listed as needing none"""
+    def check(files: str, pattern: str, known: list[str], within: str = ".*") -> None:
+        parts = [part for path in ROOT.glob(files) for part in re.findall(within, path.read_text(), re.DOTALL)]
+        served = {name.lower() for part in parts for name in re.findall(pattern, part)}
         missing = [name for name in served if not any(fnmatch.fnmatch(name, one.lower().replace(" ", "_")) for one in known)]
         assert len(served) > 8 and not missing, f"add rows to access_table.py for: {missing}"
 
@@ -424,6 +424,17 @@ def test_every_request_has_a_row() -> None:
     check("node/protocols/stomp/input.c", r'{"(\w+)", stomp_on_', in_rows("stomp") + access_table.OWN_STOMP)
     check("node/protocols/stream/connection.c", r"\[STREAM_(\w+)\] = {", in_rows("stream") + access_table.OWN_STREAM)
     check("node/formats/kafka/*_messages.c", r'{KAFKA_API_\w+,[-\d, ]+"(\w+)"', [*access_table.KAFKA_REQUESTS, *access_table.KAFKA_OTHERS])
+    check("node/formats/amqp10/performative.h", r"AMQP10_(\w+)", access_table.AMQP10_IN_ROWS + access_table.OWN_AMQP10,
+          within="AMQP10_EMPTY =(.*?)AMQP10_ERROR =")
+    check("node/formats/mqtt/packet.h", r"MQTT_(\w+)", in_rows("mqtt") + access_table.OWN_MQTT, within="enum mqtt_type {(.*?)MQTT_TYPES")
+
+
+def test_every_command_has_a_row() -> None:
+    """Each command of warrenctl that asks a node runs beside the second tenant, or is listed as covered by its routes"""
+    script = "from ctl import commands; print(*(name for name, command in commands.table().items() if not command.local))"
+    served = set(subprocess.run([sys.executable, "-c", script], cwd=ROOT / "ha", capture_output=True, text=True, check=True).stdout.split())
+    known = {line.split()[0] for line in COMMANDS + access_table.OTHER_COMMANDS}
+    assert served == known, f"add to access_table.py: {sorted(served - known)}; remove from it: {sorted(known - served)}"
 
 
 def test_every_route_has_a_row() -> None:
