@@ -2,6 +2,7 @@
 
 import gzip
 import os
+import re
 import stat
 import subprocess
 import sys
@@ -98,12 +99,29 @@ def test_files_are_private(tmp_path):
         for _ in "new", "replaced":
             warrenctl(node, "export_definitions", tmp_path / "definitions.json")
             assert stat.S_IMODE((tmp_path / "definitions.json").stat().st_mode) == 0o600
+        rabbitmqadmin = [sys.executable, ROOT / "node/http/page/rabbitmqadmin.py", "-H", node.host, "-P", str(node.http_port)]
         for words in ("export", "v1.json"), ("definitions", "export", "--file", "v2.json"):
             for _ in "new", "replaced":
-                subprocess.run([sys.executable, ROOT / "node/http/page/rabbitmqadmin.py", "-H", node.host, "-P", str(node.http_port),
-                                *words], cwd=tmp_path, check=True)
+                subprocess.run([*rabbitmqadmin, *words], cwd=tmp_path, check=True)
                 assert stat.S_IMODE((tmp_path / words[-1]).stat().st_mode) == 0o600
                 (tmp_path / words[-1]).chmod(0o644)
+            (tmp_path / words[-1]).write_text("public")
+            with open(tmp_path / words[-1]) as earlier:
+                subprocess.run([*rabbitmqadmin, *words], cwd=tmp_path, check=True)
+                assert earlier.read() == "public", "whoever opened the replaced file can read the export"
+        os.mkfifo(tmp_path / "pipe")
+        (tmp_path / "link").symlink_to("definitions.json")
+        for name in "pipe", "link":     # They stand for /dev/null and /dev/stdout, which root could replace.
+            assert "not a regular file" in warrenctl(node, "export_definitions", tmp_path / name, expect=65)
+        assert (tmp_path / "pipe").is_fifo() and (tmp_path / "link").is_symlink()
         kit.terminate(node)
         files = [node.dir / "warren.conf", *(path for path in data_directory(node).rglob("*") if path.is_file() and path.stat().st_size)]
         assert len(files) > 5 and [path for path in files if path.stat().st_mode & 0o077] == []
+
+
+def test_manual_creates_private_keys():
+    """Each command of the manual that writes a new key or secret to a file sets the umask"""
+    commands = [line for page in (ROOT / "docs").rglob("*.md") for line in page.read_text().splitlines()
+                if re.search("(openssl rand|/dev/urandom).* > ", line)]
+    # Compose mounts its secret for another user, so the manual protects that file's directory.
+    assert len(commands) > 2 and [line for line in commands if "umask 077" not in line and "ha/deploy/secret" not in line] == []

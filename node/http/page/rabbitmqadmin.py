@@ -28,6 +28,7 @@ import argparse
 import base64
 import collections
 import configparser
+import contextlib
 import hashlib
 import http.client
 import json
@@ -407,6 +408,9 @@ def do_publish(options, words):
 
 def write_private(path: str, content: bytes) -> None:
     """Writes a file that only its owner can read. It may also be a device or a pipe, such as /dev/stdout, whose mode stays."""
+    if os.path.isfile(path) and not os.path.islink(path):
+        with contextlib.suppress(OSError):      # A file that is mounted into a container can only be overwritten.
+            os.unlink(path)                     # Somebody may have opened it while it was readable.
     with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | getattr(os, "O_BINARY", 0), 0o600), "wb") as file:
         if os.path.isfile(path):
             os.chmod(path, 0o600)
