@@ -284,7 +284,7 @@ static void what_cannot_be_opened_is_told(void **state)
     snprintf(line, sizeof line, "frame_max = %s\nconfig_entry_decoder.passphrase = pass\n", by_rabbitmq);
     config_init(c);
     parse(c, line);
-    check_refuses(c, "file:1: frame_max = secret: expected an integer");
+    check_refuses(c, "file:1: frame_max: the decrypted value is not valid for this key");
 }
 
 /* --- files --- */

@@ -63,7 +63,7 @@ static void send_checkpoint(struct bench *b, struct slice manifest)
     say(b, LEADER,
         (struct core_message){
             .type = CORE_APPEND_ENTRIES, .version = 1, .term = TERM, .prev_index = INDEX, .prev_term = TERM});
-    say_transfer(b, OFFER, offer, 3, slice_of(NULL, 0));
+    say_transfer(b, OFFER, offer, 3, slice_of(&(uint8_t){0}, 1)); /* no flags are set */
     say_transfer(b, DATA, all_of_it, 3, manifest);
 }
 
@@ -203,7 +203,7 @@ static void a_transfer_survives_an_election_timeout(void **state)
     struct slice manifest = transfer_source_manifest(source);
     const uint64_t offer[] = {INDEX, TERM, manifest.size}, all_of_it[] = {0, 0, manifest.size};
     say(b, LEADER, heartbeat);
-    say_transfer(b, OFFER, offer, 3, slice_of(NULL, 0));
+    say_transfer(b, OFFER, offer, 3, slice_of(&(uint8_t){0}, 1)); /* no flags are set */
     for (int i = 0; i < SILENCE_TURNS; i++) {
         b->now_ms += TURN_MS;
         turn(b);

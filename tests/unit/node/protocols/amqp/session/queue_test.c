@@ -158,7 +158,7 @@ static void a_queue_is_purged_and_deleted(void **state)
     h.answer.code = REPLY_IN_USE;
     h.answer.reply_code = 406; /* whether or not the broker sends AMQP's code too */
     say(&h, 1, &m);
-    asked(&h, "change type=4 name=q flags=3");
+    asked(&h, "change type=4 name=q flags=7"); /* with DELETE_COUNTS_UNACKED */
     hears(
         &h,
         "1 channel.close reply_code=406 reply_text=\"PRECONDITION_FAILED - queue 'q' in vhost '/' in use\" class_id=50 "
@@ -170,7 +170,7 @@ static void a_queue_is_purged_and_deleted(void **state)
     asked(&h, "open 1");
     h.answer = (struct backend_reply){.code = REPLY_NOT_EMPTY};
     say(&h, 1, &m);
-    asked(&h, "change type=4 name=q flags=3");
+    asked(&h, "change type=4 name=q flags=7");
     hears(&h, "1 channel.close reply_code=406 reply_text=\"PRECONDITION_FAILED - queue 'q' in vhost '/' not empty\" "
               "class_id=50 "
               "method_id=40");
@@ -182,7 +182,7 @@ static void a_queue_is_purged_and_deleted(void **state)
     h.answer = (struct backend_reply){0};
     say(&h, 1, &m);
     hears(&h, "1 queue.delete-ok message_count=9");
-    asked(&h, "change type=4 name=q flags=3");
+    asked(&h, "change type=4 name=q flags=7");
     say(&h, 1, &m); /* gone already */
     hears(&h, "1 queue.delete-ok message_count=0");
     asked_nothing(&h);
