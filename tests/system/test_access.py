@@ -392,6 +392,19 @@ def test_another_tenant(tmp_path: pathlib.Path) -> None:
             assert marks_in(data, NAME) and not marks_in(data, BODY, PASSWORD), f"the {what}: {marks_in(data, BODY, PASSWORD)}"
 
 
+def test_overview_of_a_tenant(node: Node) -> None:
+    """A tenant's overview has the members that RabbitMQ's tools expect, and no zero for what it does not count"""
+    add_users(Api(node))
+    with kit.connected(node, user="manager", password="manager", vhost="shop") as own:
+        kit.declare(own, "team.queue")
+        kit.publish(own, "team.queue", [b"own"])
+    api = Api(node, "manager", "manager")
+    kit.wait_for("the publish is counted", lambda: api.get("/overview")["message_stats"].get("publish") == 1)
+    overview = api.get("/overview")
+    assert overview["churn_rates"] == {}
+    assert not {"confirm", "drop_unroutable", "return_unroutable"} & set(overview["message_stats"])
+
+
 def test_leaderless_queues_of_another_tenant() -> None:
     """The health check for queues without a leader names only those that its caller may see"""
     with kit.cluster(settings={"cluster.groups": 1}) as cluster:

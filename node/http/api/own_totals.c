@@ -75,6 +75,18 @@ static json_t *queue_totals(const json_t *sums)
     return o;
 }
 
+/* A vhost's counters come from its queues, which know nothing of these. A zero would tell an alert that all is well. */
+static json_t *message_stats(const json_t *sums)
+{
+    static const char *const uncounted[] = {
+        "confirm", "confirm_details", "drop_unroutable", "drop_unroutable_details", "return_unroutable", "return_unroutable_details",
+    };
+    json_t *o = json_object();
+    json_object_update(o, json_object_get(sums, "message_stats"));
+    for (size_t i = 0; i < sizeof uncounted / sizeof *uncounted; i++) json_object_del(o, uncounted[i]);
+    return o;
+}
+
 void own_totals_put(json_t *overview, struct request *r)
 {
     struct own_totals t = {.request = r, .sums = json_object()};
@@ -86,7 +98,7 @@ void own_totals_put(json_t *overview, struct request *r)
         json_put(overview, "queue_totals", queue_totals(t.sums));
     }
     r->view = asked;
-    json_t *messages = json_object_get(t.sums, "message_stats");
-    if (asked.stats) json_put(overview, "message_stats", messages ? json_incref(messages) : json_object());
+    if (asked.stats) json_put(overview, "message_stats", message_stats(t.sums));
+    if (asked.stats) json_put(overview, "churn_rates", json_object()); /* Tools expect it, and RabbitMQ leaves it empty too. */
     json_decref(t.sums);
 }

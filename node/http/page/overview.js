@@ -131,8 +131,8 @@ function ports(o) {
 }
 
 function churn(o) {
-    const c = o.churn_rates;
-    if (!c) return "";
+    const c = o.churn_rates ?? {};
+    if (!Object.keys(c).length) return "";
     const row = (name, made, gone) => ({name, made: c[made], madeRate: c[`${made}_details`], gone: c[gone], goneRate: c[`${gone}_details`]});
     const rows = [
         row("Connections", "connection_created", "connection_closed"),
