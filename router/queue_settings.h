@@ -117,7 +117,6 @@ struct queue_settings {
         struct slice vhost, queue; /* queue.data is NULL if there is no origin. */
         uint64_t vhost_id;
         bool at_least_once;
-        bool parks; /* Nobody has set a strategy, so a dead letter does not wait for a route; from feature level 16 on. */
     } origin;
     /* The names let a trace be found after its queue is deleted. */
     struct trace_settings {
