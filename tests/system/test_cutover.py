@@ -206,6 +206,16 @@ def test_there_and_back():
         send(front, "order.new", orders, "amq.topic")
         front.fill("clicks", clicks[20:], STREAM)
         read_on(front, "clicks", "reader", 7)
+        parking = "/api/queues/%2F/amq.dlq.work"
+        with front.connected() as connection:
+            kit.declare(connection, "amq.dlq.work")
+            kit.publish(connection, "amq.dlq.work", [b"parked"])
+            assert "amq.dlq.work" in both.migrate(*both.words, "--back", "--dry-run", fails=True)
+            both.warren.api.delete(f"{parking}/contents")
+            binding = {"queue": "amq.dlq.work", "exchange": "amq.fanout"}
+            connection.call(1, "queue.bind", **binding)
+            assert "amq.dlq.work" in both.migrate(*both.words, "--back", "--dry-run", fails=True)
+            connection.call(1, "queue.unbind", **binding)
         assert "Warren can be stopped" in run(back) and both.product() == "RabbitMQ"
         assert_backlog(front, orders)
         assert front.read("clicks", 30) == clicks and read_on(front, "clicks", "reader", 1)[0].endswith(clicks[23])

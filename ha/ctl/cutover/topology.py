@@ -6,6 +6,7 @@ import typing
 
 from ..cli.call import Call
 from ..cli.outcome import Failure
+from ..client.queue_names import is_parking_queue
 from ..migrate import migrate_definitions
 from ..migrate.migrate_brokers import Broker, Item, Key, Rabbit, key_of, named
 from ..migrate.migrate_entries import Entry
@@ -66,9 +67,11 @@ def difference(call: Call, source: Broker, target: Broker, queues: dict[Key, Ite
     types = {one["name"] for one in target.api.get("/api/overview")["exchange_types"]}
     findings += about(CONFLICT, "RabbitMQ lacks the types of these exchanges; enable their plugins, or delete the exchanges",
                       (f"{named(key_of(one))} ({one['type']})" for one in document["exchanges"] if one["type"] not in types))
+    reserved = {key_of(one) for one in document["queues"] if one["name"].startswith("amq.")}
+    reserved |= {(one["vhost"], one["destination"]) for one in whole["bindings"]     # `queues` lacks the idle ones.
+                 if one["destination_type"] == "queue" and is_parking_queue(one["destination"]) and source.covers(one["vhost"])}
     return Difference(document, findings + about(CONFLICT, "RabbitMQ cannot create queues whose names begin with amq.; move their messages "
-                                                           "to other queues, and delete them",
-                                                 (named(key_of(one)) for one in document["queues"] if one["name"].startswith("amq."))))
+                                                           "to other queues, and delete them", map(named, sorted(reserved))))
 
 
 def _supported(call: Call, document: Item, findings: list[Finding]) -> Difference:

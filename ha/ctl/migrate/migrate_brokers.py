@@ -11,6 +11,7 @@ import urllib.parse
 from ..cli.call import Call
 from ..cli.outcome import Failure, Refused, TimedOut, Unreachable
 from ..client.api import Api, path_of, quote
+from ..client.queue_names import is_parking_queue
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))     # Debian has another module named amqp.
 import amqp  # noqa: E402
@@ -51,6 +52,12 @@ def is_link_object(item: Item) -> bool:
     return any(item.get(member, "").startswith(LINK_PREFIX) for member in ("name", "source", "destination"))
 
 
+def is_idle_parking_queue(queue: Item) -> bool:
+    """Warren declares it again when a message needs it, so it is no part of a migration. A queue that is down has no certain count."""
+    return is_parking_queue(queue["name"]) and queue.get("messages") == 0 and queue.get("state") != "minority" and \
+        not queue.get("messages_dlx") and not queue.get("consumers")
+
+
 def length_of(queue: Item) -> int:
     """Includes unacknowledged messages. RabbitMQ's figure can be several seconds old."""
     return int(queue.get("messages") or 0)
@@ -87,7 +94,7 @@ class Broker:
     def queues(self) -> dict[Key, Item]:
         """In one request, because a queue can slip between the pages of a listing that changes."""
         queues = {key_of(queue): queue for queue in self.api.get(f"/api/queues?columns={QUEUE_COLUMNS}")
-                  if self.covers(queue["vhost"]) and not is_link_object(queue)}
+                  if self.covers(queue["vhost"]) and not is_link_object(queue) and not is_idle_parking_queue(queue)}
         for queue in queues.values():
             if queue["name"].startswith(MQTT_QUEUES) and not isinstance(self, Rabbit):
                 queue["arguments"].pop("x-expires", None)   # In Warren, only the session's own expiry applies.
