@@ -31,6 +31,23 @@ static void set_time(json_t *o, uint64_t wall_s)
     set_text(o, "timestamp", text);
 }
 
+/* A link with a probe takes no messages, so it must not look as if it ran. */
+static bool has_stopped_consuming(const struct bridge *l)
+{
+    return bridge_is_running(l) && undeliverable_has_probe(&l->relay.undeliverable);
+}
+
+static void set_reason_for_stop(json_t *o, const char *key, const struct bridge *l)
+{
+    struct buf text = {0};
+    buf_printf(&text,
+               "stopped consuming, because the source could discard an undeliverable message at its delivery limit (%s); "
+               "let the destination accept it, or remove it from the source and restart the link",
+               l->relay.undeliverable.reason);
+    json_object_set_new(o, key, json_stringn((const char *)text.data, text.size));
+    buf_close(&text);
+}
+
 static void shovel_status(json_t *o, const struct worker *w)
 {
     const struct plan_item *item = worker_item(w);
@@ -40,9 +57,15 @@ static void shovel_status(json_t *o, const struct worker *w)
     if (!is_static) set_text(o, "vhost", item->vhost);
     set_text(o, "name", item->name);
     set_text(o, "type", is_static ? "static" : "dynamic");
-    bool lacks_route = bridge_is_running(l) && l->relay.lacks_route;
-    set_text(o, "state", lacks_route ? "unroutable" : l->state == BRIDGE_FLOW ? "running" : bridge_state_name(l));
-    if (lacks_route) set_text(o, "reason", l->relay.undeliverable.reason);
+    if (has_stopped_consuming(l)) {
+        set_text(o, "state", "flow");
+        set_reason_for_stop(o, "reason", l);
+    } else if (bridge_is_running(l) && l->relay.lacks_route) {
+        set_text(o, "state", "unroutable");
+        set_text(o, "reason", l->relay.undeliverable.reason);
+    } else {
+        set_text(o, "state", l->state == BRIDGE_FLOW ? "running" : bridge_state_name(l));
+    }
     if (!bridge_is_running(l) && l->reason[0]) set_text(o, "reason", l->reason); /* also during a retry */
     set_uri(o, "src_uri", bridge_uri(l, BRIDGE_SOURCE));
     set_uri(o, "dest_uri", bridge_uri(l, BRIDGE_DEST));
@@ -127,8 +150,13 @@ static void federation_status(json_t *o, const struct worker *w)
     set_text(o, "upstream", item->upstream);
     set_text(o, "id", id);
     if (*item->entry) set_text(o, "set_entry", item->entry);
-    set_text(o, "status", running ? "running" : l->reason[0] ? "error" : "starting");
-    if (!running && l->reason[0]) set_text(o, "error", l->reason);
+    if (has_stopped_consuming(l)) {
+        set_text(o, "status", "error");
+        set_reason_for_stop(o, "error", l);
+    } else {
+        set_text(o, "status", running ? "running" : l->reason[0] ? "error" : "starting");
+        if (!running && l->reason[0]) set_text(o, "error", l->reason);
+    }
     set_uri(o, "uri", bridge_uri(l, BRIDGE_SOURCE));
     if (running) set_text(o, "local_connection", "amqp://");
     if (running) json_object_set_new(o, "local_channel", local_channel(w, id));

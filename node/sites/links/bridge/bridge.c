@@ -195,6 +195,8 @@ static void begin_wait(struct bridge *l)
     l->restart_step = RESTART_NONE;
     disconnect(l, BRIDGE_DEST);
     if (!stays) disconnect(l, BRIDGE_SOURCE);
+    /* An operator who restarts the link may have removed the original of its probe from the source. */
+    if (!stays && !l->restart_at_ms) undeliverable_close(&l->relay.undeliverable);
     l->failed = l->rejected = false;
     if (!l->taking) l->wake_ms = UINT64_MAX;
     if (l->reconnect_ms == BRIDGE_NEVER && l->restart_at_ms) {

@@ -242,11 +242,39 @@ static void a_message_whose_returns_are_counted_is_not_consumed_again_and_again(
     }
 }
 
+static void a_restart_lets_a_link_with_a_probe_consume_again(void **state)
+{
+    (void)state;
+    static const uint8_t large[2000] = "large";
+    struct scene s;
+    run_scene(&s, SIMPLE);
+    struct harness *source = &s.two.brokers[BRIDGE_SOURCE];
+    struct session_delivery d = {.group = 1,
+                                 .consumer = 1,
+                                 .dseq = ++source->dseq,
+                                 .redelivered = true,
+                                 .delivery_count = 1,
+                                 .content = {slice_str(""), slice_str("in"), slice_of("\0\0", 2), slice_of(large, sizeof large)}};
+    s.two.brokers[BRIDGE_DEST].settings.message_size_max = 1000;
+    session_deliver(source->session, BRIDGE_CHANNEL, &d);
+    two_pump(&s.two);
+    two_cut(&s.two, BRIDGE_SOURCE);
+    for (int i = 0; i < 3; i++) two_wait(&s.two, UNDELIVERABLE_RETRY_MIN_MS);
+    assert_string_equal(bridge_state_name(s.bridge), "flow");
+    two_forget(&s.two);
+    bridge_restart_gracefully(s.bridge, "restarted");
+    for (int i = 0; i < 8; i++) two_wait(&s.two, UNDELIVERABLE_RETRY_MIN_MS);
+    assert_string_equal(bridge_state_name(s.bridge), "running");
+    source_got(&s, "consume");
+    close_scene(&s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_large_message_is_set_aside_without_duplicates_and_retried),
         cmocka_unit_test(a_message_whose_returns_are_counted_is_not_consumed_again_and_again),
+        cmocka_unit_test(a_restart_lets_a_link_with_a_probe_consume_again),
         cmocka_unit_test(a_message_that_looks_like_the_others_is_found_too),
         cmocka_unit_test(undeliverable_messages_do_not_use_up_the_prefetch),
         cmocka_unit_test(a_missing_exchange_fails_the_link_if_all_messages_go_there),
