@@ -169,6 +169,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has {{ $value }} parked messages, which could not go on'
           description: 'Browse the queues whose names begin with amq.dlq, fix the cause that x-parked-reason gives, and run warrenctl unpark_messages. See docs/use/parked-messages.md#send-parked-messages-on'
+      - alert: WarrenParkingBlocked
+        expr: warren_parking_blocked > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Messages on {{ $labels.instance }} cannot go on, and their parking queue cannot be declared'
+          description: 'They wait with their source. Run warrenctl list_vhost_limits --global, and raise max-queues of the virtual host that has reached it. See docs/use/parked-messages.md#the-bound'
       - alert: WarrenHalfMessagesOverdue
         expr: warren_messages_half_overdue > 0
         for: 5m
@@ -224,6 +230,13 @@ groups:
         annotations:
           summary: 'The {{ $labels.kind }} link {{ $labels.name }} on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind'
           description: 'Run warrenctl shovel_status or warrenctl federation_status to see the backlog. Check the network and whether the destination is full or slow. See docs/operate/links.md'
+      - alert: WarrenLinkUndeliverable
+        expr: warren_link_undeliverable_messages > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The {{ $labels.kind }} link {{ $labels.name }} on {{ $labels.instance }} cannot deliver {{ $value }} messages'
+          description: 'They wait at the source. Read undeliverable_reason in GET /api/shovels or GET /api/federation-links, and remove that cause. See docs/operate/links.md#undeliverable-messages'
       - alert: WarrenLinkLeftQueue
         expr: warren_link_cleanups > 0
         for: 15m

@@ -58,6 +58,20 @@ tests:
         alertname: WarrenMessagesParked
         exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a has 1 parked messages, which could not go on', description: 'Browse the queues whose names begin with amq.dlq, fix the cause that x-parked-reason gives, and run warrenctl unpark_messages. See docs/use/parked-messages.md#send-parked-messages-on'}}]
       - {eval_time: 5m, alertname: WarrenMessagesParked}
+  - name: a message cannot be parked, and a link cannot deliver another
+    interval: 1m
+    input_series:
+      - {series: 'warren_parking_blocked{instance="a"}', values: '0 0 1 1 1 1 0'}
+      - {series: 'warren_link_undeliverable_messages{instance="a",kind="shovel",name="s"}', values: '0 0 1 1 1 1 0'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: WarrenParkingBlocked}
+      - eval_time: 2m
+        alertname: WarrenParkingBlocked
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'Messages on a cannot go on, and their parking queue cannot be declared', description: 'They wait with their source. Run warrenctl list_vhost_limits --global, and raise max-queues of the virtual host that has reached it. See docs/use/parked-messages.md#the-bound'}}]
+      - {eval_time: 3m, alertname: WarrenLinkUndeliverable}
+      - eval_time: 5m
+        alertname: WarrenLinkUndeliverable
+        exp_alerts: [{exp_labels: {instance: a, kind: shovel, name: s, severity: warning}, exp_annotations: {summary: 'The shovel link s on a cannot deliver 1 messages', description: 'They wait at the source. Read undeliverable_reason in GET /api/shovels or GET /api/federation-links, and remove that cause. See docs/operate/links.md#undeliverable-messages'}}]
   - name: transactions stay open for ten minutes
     interval: 1m
     input_series:

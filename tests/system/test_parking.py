@@ -276,6 +276,24 @@ def test_only_the_source_waits_at_the_bound():
         assert discarded(node) == {"queue_deleted": 10}
 
 
+@pytest.mark.parametrize("parking", ["amq.dlq.orders", "amq.dlq-exchange.later"])
+def test_at_the_limit_of_queues(node, parking):
+    """A metric shows that a message waits for its parking queue, until the limit is raised"""
+    with kit.connected(node) as connection:
+        kit.declare(connection, "orders", arguments=TO_DLX)
+        connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", arguments={"x-delayed-type": "fanout"})
+        Api(node).ensure("/vhost-limits/%2F/max-queues", {"value": 1})
+        assert not kit.metric(node, "warren_parking_blocked")
+        if parking == "amq.dlq.orders":
+            reject(connection, "orders", [b"waits"])
+        else:
+            kit.publish(connection, "", [b"waits"], "later", headers={"x-delay": 1})
+        kit.wait_for("the metric", lambda: kit.metric(node, "warren_parking_blocked") == 1)
+        Api(node).ensure("/vhost-limits/%2F/max-queues", {"value": 2})
+        parked(node, parking, 1)
+        kit.wait_for("the end of the alert", lambda: not kit.metric(node, "warren_parking_blocked"))
+
+
 def test_the_page_sends_them_on():
     """One button sends all messages of a parking queue on"""
     require_browser()

@@ -75,6 +75,7 @@ struct groups {
     uint32_t count;
     struct one_group *items; /* by id */
     uint64_t parked;         /* messages in those that are led here */
+    uint64_t cannot_park;    /* groups that are led here */
 };
 
 static void look(struct shard *s, void *arg)
@@ -91,6 +92,7 @@ static void look(struct shard *s, void *arg)
         shard_store_figures(s, id, &one->store);
         if (m && one->status.leads) one->queues = queue_machine_count(m);
         g->parked += broker_parked_messages(shard_broker(s), id);
+        g->cannot_park += broker_parking_is_blocked(shard_broker(s), id);
     }
 }
 
@@ -278,6 +280,8 @@ bool scrape_own(struct scrape *s, struct exposition *outer)
            "Half messages that have outlasted their status checks",
            t->machines.overdue_halves);
     expose(e, "messages_parked", "gauge", "Messages in parking queues, which could not go on", g.parked);
+    expose(e, "parking_blocked", "gauge", "Raft groups whose messages wait for a parking queue that cannot be declared",
+           g.cannot_park);
     expose(e, "transactions_prepared", "gauge",
            "Commits that wait for their outcome, counted in each Raft group that they wait in", t->machines.prepared);
     expose(e, "transactions_orphaned", "gauge",

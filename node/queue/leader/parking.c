@@ -97,6 +97,7 @@ bool parking_declare(const struct forward_message *m, struct host *h)
     CHECK(command.name.size);
     topology_examine(h->broker->params.topology, &command, &examined);
     if (!examined.reply_code && !was_just_declared(h, &command)) question_housekeeping(h->broker, &command);
+    if (examined.reply_code) h->forwarding.parking.blocked_until_ms = h->broker->now_ms + (2 * (uint64_t)forward_retry_ms(h));
     buf_close(&space);
     return !examined.reply_code;
 }

@@ -124,6 +124,12 @@ uint64_t broker_parked_messages(const struct broker *b, uint32_t group)
     return count;
 }
 
+bool broker_parking_is_blocked(const struct broker *b, uint32_t group)
+{
+    const struct host *h = b->hosts[group];
+    return h && h->leads && b->now_ms < h->forwarding.parking.blocked_until_ms;
+}
+
 void parking_watch_close(struct parking_watch *w)
 {
     mem_free(w->queues);

@@ -21,6 +21,7 @@ struct parking_watch {
     size_t count, capacity;
     size_t next;                   /* They take turns. */
     struct parking_search *search; /* of one queue, or NULL */
+    uint64_t blocked_until_ms;     /* A parking queue could not be declared. Its message is tried again before this time. */
 };
 
 /* Continues the search that is running. */
@@ -31,6 +32,8 @@ void parking_watch_tick(struct host *h);
 bool parking_watch_rests(const struct host *h);
 /* Returns the number of parked messages in the Raft group, or 0 unless this shard leads it. */
 uint64_t broker_parked_messages(const struct broker *b, uint32_t group);
+/* Returns true if this shard leads the Raft group, and a message there waits for a parking queue that cannot be declared. */
+bool broker_parking_is_blocked(const struct broker *b, uint32_t group);
 /* Frees the watch's memory. */
 void parking_watch_close(struct parking_watch *w);
 
