@@ -300,6 +300,20 @@ def held_between_rabbitmq_queues():
         kit.wait_for("messages without a route", lambda: status("unrouted").get("undeliverable") == 50)
         connection.call(1, "queue.bind", queue="late", exchange="amq.direct", routing_key="unrouted")
         comparing.equal(sorted(arrived("late", 50)), sorted(bodies[:50]), "the messages whose route came late")
+
+        kit.declare(connection, "counted", arguments={"x-queue-type": "quorum", "x-delivery-limit": 20})
+        kit.publish(connection, "counted", [b"returned"])
+        connection.send(1, "basic.reject", delivery_tag=kit.get(connection, "counted", no_ack=False).fields["delivery_tag"], requeue=True)
+        connection.call(1, "basic.qos")
+        start("counted", there.uri(cable), **{"dest-exchange": "amq.direct", "reconnect-delay": 1})
+        kit.wait_for("the message without a route", lambda: status("counted").get("undeliverable") == 1)
+        cable.cut()
+        cable.heal()
+        kit.wait_for("the shovel stops consuming", lambda: status("counted").get("state") == "flow")
+        assert "delivery limit" in status("counted")["reason"], f"the stopped shovel: {status('counted')}"
+        connection.call(1, "queue.bind", queue="late", exchange="amq.direct", routing_key="counted")
+        kit.wait_for("the shovel continues", lambda: status("counted").get("state") == "running", 90)
+        comparing.equal(arrived("late", 1), [b"returned"], "the message that had stopped its shovel")
         cable.close()
 
 
