@@ -25,6 +25,8 @@ static bool command_move_decode(struct slice payload, struct command_move *c)
     c->queue = reader_le64(&r);
     c->target = reader_le64(&r);
     c->count = 0;
+    c->vhost = c->name = (struct slice){0};
+    c->vhost_id = 0;
     if (!c->target) {
         c->vhost = reader_bytes(&r, reader_u8(&r));
         c->name = reader_bytes(&r, reader_u8(&r));
