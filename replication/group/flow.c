@@ -10,6 +10,7 @@
  * A member that did not take what it was sent (it was being opened, or installing a checkpoint) says so when it is asked
  * for the last entry. Then, and when its link broke, the core's next wish is carried out afresh. */
 #include "replication/group/group_internal.h"
+#include "replication/group/space.h"
 
 enum {
     FLOW_BYTES_MAX = 8 << 20,        /* of a group's entries that wait on a link; one message may always go */
@@ -112,6 +113,7 @@ static bool send_some(struct group *g, struct flow *f, uint64_t last)
                              .degraded = g->degraded.is_reported,
                              .entry_count = count,
                              .entries = entries};
+    space_mark(g, &m);
     send_entries(g, &m);
     if (is_far_beyond_mark(g, f)) f->mark = f->sent, f->beyond_mark = 0;
     f->beyond_mark += bytes;
@@ -125,7 +127,7 @@ static bool send_some(struct group *g, struct flow *f, uint64_t last)
 
 static bool has_room(const struct group *g, const struct flow *f)
 {
-    if (waits_for_sync(g, f) || waiting(g, f, UINT64_MAX) >= FLOW_BYTES_MAX) return false;
+    if (waits_for_sync(g, f) || waiting(g, f, UINT64_MAX) >= FLOW_BYTES_MAX || space_pauses_peer(g, f->node)) return false;
     return log_entry_size(g->params.log, g->params.id, f->sent + 1) < FLOW_LARGE_MIN ||
            io(g)->congestion(io(g)->self, f->node) < FLOW_LINK_BYTES_MAX;
 }

@@ -1,5 +1,6 @@
 /* A group replica's life and its turn. */
 #include "replication/group/group_internal.h"
+#include "replication/group/space.h"
 #include "replication/store/loans.h"
 
 #include <stdarg.h>
@@ -258,8 +259,10 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
     if (m.type == CORE_REQUEST_VOTE) history_judge_candidate(g, &m);
     if (m.type == CORE_REQUEST_VOTE && change_below_floor(g)) core_forget_silent_leader(g->core, g->now_ms);
     timer_hears(g, &m);
-    if (!(m.type == CORE_APPEND_ENTRIES && (core_installing(g->core) || snapshot_installing(g))))
-        core_receive(g->core, &m, g->now_ms);
+    if (!(m.type == CORE_APPEND_ENTRIES && (core_installing(g->core) || snapshot_installing(g)))) {
+        struct core_message admitted = space_admit(g, m);
+        core_receive(g->core, &admitted, g->now_ms);
+    }
     if (m.type == CORE_APPEND_ENTRIES && m.term >= core_term(g->core)) {
         g->heard_ms = g->now_ms;
         g->heard_term = m.term;

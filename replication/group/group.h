@@ -115,6 +115,8 @@ struct group_io {
     bool (*sends_checkpoint)(void *self, uint32_t group, uint8_t node);
     /* Returns how many replicas the group's placement has, without a witness. May be NULL. */
     uint32_t (*placed_replicas)(void *self, uint32_t group);
+    /* Returns the bytes that the node's disk has for entries that have reserved none (space.h). NULL: any number. */
+    uint64_t (*catch_up_space)(void *self);
     /* This replica became a usable leader of `term` (everything before is applied), or ceased to be one. */
     void (*leading)(void *self, uint32_t group, uint64_t term, bool leads);
     /* Effects were appended to params.effects by an apply; carry them out (and clear) before the next apply. Leader
@@ -166,6 +168,7 @@ struct group_params {
     const bool *frozen;   /* The machine ignores ordinary entries, so none is written for the time. NULL: never */
     const bool *stopping; /* Repairs pause. NULL: never */
     const bool *names_histories; /* The cluster is at feature level 15 (ancestry.h). NULL: never */
+    const bool *marks_unreserved; /* A queue group's cluster is at feature level 16 (space.h). NULL: never */
     struct group_floor floor;
     struct log *log;
     struct store *store;

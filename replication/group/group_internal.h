@@ -105,6 +105,8 @@ struct group_stall {
     uint64_t report_term;             /* ... unless the term has changed */
     uint64_t suspect_until_ms[64];    /* per node: its last report is valid until then */
     uint64_t stalled_until_ms[64];    /* the same, for its last report of a disk that had not recovered */
+    uint64_t declined_until_ms[64];   /* the same, for its last report that it had no space for entries (space.h) */
+    uint64_t note_declined_at_ms, note_overdraft_at_ms; /* A follower does not log these events again before. */
 };
 
 /* damage.c */
@@ -343,6 +345,10 @@ void degraded_hear(struct group *g, const struct core_message *m); /* after the 
 uint64_t degraded_witness_limit(const struct group *g);            /* the last entry that the witness may have */
 
 /* later.c */
+enum {
+    LATER_ENTRIES_MAX = 32,
+    LATER_BYTES_MAX = 4 << 10, /* of an entry; at full load they are larger */
+};
 void later_commit_moved(struct group *g);
 bool later_is_enough(const struct group *g, const struct flow *f);       /* what is wanted there may wait for more */
 uint64_t later_deadline_ms(const struct group *g, const struct flow *f); /* so long */
@@ -363,6 +369,7 @@ void timer_hears(struct group *g, const struct core_message *m);           /* be
 bool stall_is_stalled(const struct group *g);                    /* as in struct group_disk */
 bool stall_peer_is_suspect(const struct group *g, uint8_t node); /* It has reported a stall a moment ago. */
 void stall_report(struct group *g, uint8_t leader);              /* Call it for each message of a leader. */
+void stall_report_declined(struct group *g, uint8_t leader);     /* See space.h. */
 void stall_receive(struct group *g, uint8_t from, struct slice bytes);
 void stall_hand_over(struct group *g); /* Call it in each turn. */
 

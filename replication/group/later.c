@@ -10,8 +10,6 @@
 enum {
     LATER_MS = 10,      /* how much later */
     LATER_RIDES_MS = 3, /* from then on they go along with the entries of other groups */
-    LATER_ENTRIES_MAX = 32,
-    LATER_BYTES_MAX = 4 << 10, /* of an entry; at full load they are larger */
     LATER_COMMIT_MS = 2,       /* when a commit takes so much longer than two usual ones, others may be quicker */
     LATER_PARTS = 256,         /* of a ms */
     LATER_WEIGHT = 16,         /* of what is usual, the newest commit is one part in so many */

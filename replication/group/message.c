@@ -3,13 +3,14 @@
 #include "base/mem.h"
 
 enum { MESSAGE_VERSION = 1, FLAG_DISRUPT = 1, FLAG_PRE_VOTE = 2, FLAG_GRANTED = 4, FLAG_IDLE = 8, FLAG_DEGRADED = 16 };
-enum { FLAG_HISTORY = 32 };
+enum { FLAG_HISTORY = 32, FLAG_UNRESERVED = 64, FLAG_NEEDED = 128 };
 
 void message_encode(const struct core_message *m, struct buf *b)
 {
     uint8_t flags = (m->disrupt_leader ? FLAG_DISRUPT : 0) | (m->pre_vote ? FLAG_PRE_VOTE : 0) |
                     (m->granted ? FLAG_GRANTED : 0) | (m->idle ? FLAG_IDLE : 0) | (m->degraded ? FLAG_DEGRADED : 0);
     if (m->ancestry.size || m->history) flags |= FLAG_HISTORY;
+    flags |= (m->is_unreserved ? FLAG_UNRESERVED : 0) | (m->is_needed ? FLAG_NEEDED : 0);
     buf_put_u8(b, MESSAGE_VERSION);
     buf_put_u8(b, m->type);
     buf_put_u8(b, m->version);
@@ -117,6 +118,8 @@ bool message_decode(struct blob *blob, uint32_t offset, uint32_t size, struct co
     m->granted = flags & FLAG_GRANTED;
     m->idle = flags & FLAG_IDLE;
     m->degraded = flags & FLAG_DEGRADED;
+    m->is_unreserved = flags & FLAG_UNRESERVED;
+    m->is_needed = flags & FLAG_NEEDED;
     m->term = reader_le64(&r);
     if (flags & FLAG_HISTORY && m->type == CORE_APPEND_ENTRIES) {
         m->ancestry = reader_counted(&r);

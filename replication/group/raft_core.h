@@ -39,6 +39,7 @@ struct core_message {
     bool disrupt_leader, pre_vote, granted;
     bool idle; /* a heartbeat, or the answer to one: the next may take longer (timer.c); nothing that the core sees */
     bool degraded; /* append entries: the group is degraded; a witness's vote: the candidate has missed entries */
+    bool is_unreserved, is_needed;       /* append entries: the receiver is behind; the group needs it (space.h) */
     struct slice ancestry;               /* append entries: from the previous entry on (ancestry.h); may be empty */
     uint64_t history, committed_history; /* request vote: as in struct group_position */
     uint16_t features, capacity;

@@ -89,7 +89,9 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     bool current = from == core_leader(g->core) && core_state(g->core) == CORE_FOLLOWER && !core_installing(g->core);
     if (g->params.rebuilds) current = rebuild_accepts_offer(g, index);
     if (g->damage.is_broken || witness_is(g, from)) return;
-    if (r->failed || size > TRANSFER_MANIFEST_MAX || !current || g->now_ms < installs(g)->again_ms) return;
+    /* A group that has lost its majority must not wait for the pause, because the transfer may now use more space. */
+    bool has_become_needed = installs(g)->was_dispensable && !(flags & OFFER_IS_DISPENSABLE) && !g->params.rebuilds;
+    if (r->failed || size > TRANSFER_MANIFEST_MAX || !current || (g->now_ms < installs(g)->again_ms && !has_become_needed)) return;
     enum ancestry_verdict verdict = history_compare(g, ancestry_newest(ancestry).term, ancestry);
     struct group_floor floor = {.term = core_term(g->core), .index = 1};
     if (verdict == ANCESTRY_DIVERGED) {
@@ -151,6 +153,7 @@ static void want_a_newer_one(struct group *g, const struct err *err, uint32_t re
         installs(g)->pause_ms = pause_ms;
     }
     installs(g)->again_ms = g->now_ms + pause_ms;
+    installs(g)->was_dispensable = err->code == ERR_NO_SPACE && in->is_dispensable;
     installs(g)->has_rejected_file |= rejected_file != 0;
     struct buf done = transfer_head(TRANSFER_DONE, in->id);
     if (rejected_file) buf_put_varint(&done, rejected_file);

@@ -87,6 +87,7 @@ struct installs {
     bool receiving;
     uint64_t again_ms; /* after one that could not be written: no other one before */
     uint64_t pause_ms; /* after the last one that lacked space; 0: none has since the last install */
+    bool was_dispensable; /* That one had to leave space, because the group had a majority without this replica. */
 
     bool has_rejected_file; /* since the last install */
     /* A transfer has made the replica apply and store what it could of its own log, up to these indexes. */

@@ -1,6 +1,7 @@
 /* Checkpoints on their way out: the leader pins the files of one and sends the ranges that a replica asks for. */
 #include "base/u64.h"
 #include "replication/group/snapshot_internal.h"
+#include "replication/group/space.h"
 #include "replication/store/damage.h"
 
 enum {
@@ -260,5 +261,6 @@ void outgoing_done(struct group *g, uint8_t from, uint64_t id, uint32_t rejected
     uint64_t *done_index = &installs(g)->done_index[from % DONE_NODES];
     if (g->leading && core_match_index(g->core, from) < *done_index && g->applied > g->snapshot_index) g->checkpoint_missed = true;
     *done_index = o->index;
+    space_resume_peer(g, from);
     outgoing_close(o);
 }

@@ -1,6 +1,7 @@
 /* What a replica does while its node's disk hangs, and what a leader does for such a follower
  * (docs/internals/decisions/0023-stalled-disks.md). */
 #include "replication/group/group_internal.h"
+#include "replication/group/space.h"
 
 enum {
     STALL_REPORT_VERSION = 1,
@@ -8,6 +9,7 @@ enum {
     REPORT_DAMAGED = 2,
     REPORT_CLOSED = 4,           /* The replica is being rebuilt, and answers no Raft messages. */
     REPORT_RECOVERED = 8,        /* With REPORT_STALLED: the disk responds again, but is still suspect. */
+    REPORT_DECLINED = 16,        /* The replica had no space for entries (space.h). */
     REPORT_VALID_HEARTBEATS = 3, /* A follower repeats its report after each heartbeat, also after those when idle. */
 };
 
@@ -18,6 +20,13 @@ bool stall_is_stalled(const struct group *g)
 
 /* --- the follower's report --- */
 
+static void send_report(struct group *g, uint8_t leader, uint8_t flags)
+{
+    const uint8_t report[] = {STALL_REPORT_VERSION, flags};
+    g->params.io->send(g->params.io->self, g->params.id, leader, GROUP_MESSAGE_STALLED, slice_of(report, sizeof report),
+                       NULL, 0);
+}
+
 /* Raft's own replies cannot carry this: they are held back until the follower's term is durable. */
 void stall_report(struct group *g, uint8_t leader)
 {
@@ -27,11 +36,14 @@ void stall_report(struct group *g, uint8_t leader)
     if (disk->suspect && !disk->stalled) flags |= REPORT_RECOVERED;
     if (g->params.rebuilds) flags = REPORT_DAMAGED | REPORT_CLOSED;
     if (!flags || (g->now_ms < g->stall.report_again_ms && g->stall.report_term == core_term(g->core))) return;
-    const uint8_t report[] = {STALL_REPORT_VERSION, flags};
     g->stall.report_term = core_term(g->core);
     g->stall.report_again_ms = g->now_ms + g->params.heartbeat_ms / 2;
-    g->params.io->send(g->params.io->self, g->params.id, leader, GROUP_MESSAGE_STALLED, slice_of(report, sizeof report),
-                       NULL, 0);
+    send_report(g, leader, flags);
+}
+
+void stall_report_declined(struct group *g, uint8_t leader)
+{
+    send_report(g, leader, REPORT_DECLINED);
 }
 
 void stall_receive(struct group *g, uint8_t from, struct slice bytes)
@@ -46,6 +58,7 @@ void stall_receive(struct group *g, uint8_t from, struct slice bytes)
     if (flags & REPORT_STALLED && !(flags & REPORT_RECOVERED)) g->stall.stalled_until_ms[from & 63] = until_ms;
     if (flags & REPORT_DAMAGED) g->damage.reported_until_ms[from & 63] = until_ms;
     if (flags & REPORT_CLOSED) rebuild_note_closed(g, from);
+    if (flags & REPORT_DECLINED) space_note_declined(g, from, until_ms);
 }
 
 bool stall_peer_is_suspect(const struct group *g, uint8_t node)

@@ -2,6 +2,7 @@
  * consumers settle nothing before that, and make room then. Disks are equal, or one is much shorter than the others; and
  * with every third seed another program takes all that is left of one disk, or of all. */
 #include <stdio.h>
+#include <string.h>
 
 #include "node/queue/port/connections.h"
 #include "node/queue/port/disk_credit.h"
@@ -41,7 +42,7 @@ void filling_no_room(struct sim_node *n)
 
 void filling_start(struct sim_node *n)
 {
-    if (n->disk_ceiling) n->checks_overdraft = false;
+    if (n->disk_ceiling) n->may_be_behind = true;
     n->disk_ceiling = UINT64_MAX;
     n->compacting_bytes = 0;
     n->look_at_ms = 0;
@@ -73,6 +74,18 @@ struct disk_offer filling_offer(void *shard)
     struct disk_room room = n->disk_bytes && !n->ghost ? measure(n) : (struct disk_room){0};
     if (disk_room_judge(&room).near) n->look_at_ms = 0;
     return disk_room_offer(&room, &n->disk_ceiling);
+}
+
+uint64_t filling_catch_up_space(void *shard)
+{
+    struct sim_node *n = ((struct sim_shard *)shard)->node;
+    struct disk_room room = n->disk_bytes && !n->ghost ? measure(n) : (struct disk_room){0};
+    return disk_room_catch_up_space(&room);
+}
+
+void filling_note(struct sim_node *n, const char *line)
+{
+    if (n->may_be_behind && (strstr(line, "catch_up_overdraws") || strstr(line, "transfer_begins"))) n->checks_overdraft = false;
 }
 
 bool filling_disk_figures(void *node, struct disk_figures *disk)
@@ -120,9 +133,9 @@ static uint64_t untrimmed_bytes(const struct sim_node *n, const struct disk_room
     return bytes;
 }
 
-/* The bound of docs/reference/damage.md. It does not cover a node that is behind, so that node's check pauses from a
- * restart or a slow network until filling_resume_check(). The second bound applies to the copy of a damaged replica, if
- * no queue of its Raft group can be drained before that copy is complete. */
+/* The bound of docs/reference/damage.md. It does not cover a node that is behind after a restart or a slow network, once it
+ * fetches a snapshot or a majority needs it. That node's check pauses until filling_resume_check(). The second bound applies to
+ * the copy of a damaged replica, if no queue of its Raft group can be drained before that copy is complete. */
 static void check_overdraft(struct sim_node *n, const struct disk_room *room)
 {
     const char *name;
@@ -152,6 +165,7 @@ void filling_resume_check(struct world *w)
     for (uint8_t node = 1; node <= w->node_count; node++) {
         struct sim_node *n = w->nodes[node];
         n->checks_overdraft = !n->removed && (n->checks_overdraft || !awaits_snapshot(n));
+        n->may_be_behind &= !n->checks_overdraft;
         n->has_disk_loan = false;
     }
 }

@@ -83,6 +83,7 @@ static void io_note(void *self, int level, const char *line)
         n->w->elections++;
         leaders_check(n->w, n->id, group);
     }
+    filling_note(n, line);
     trap_note(n->w, n->id, line);
     if (n->w->swarm) swarm_note(n->w->swarm, n->id, line);
 }
@@ -281,6 +282,7 @@ static void fill_io(struct sim_shard *s)
                                .fail = io_fail,
                                .no_room = io_no_room,
                                .disk_offer = filling_offer,
+                               .catch_up_space = filling_catch_up_space,
                                .send = io_send,
                                .send_to_site = io_send_to_site,
                                .applied_source = io_applied_source,

@@ -200,6 +200,7 @@ struct sim_node {
     uint64_t disk_bytes; /* 0: without end */
     uint64_t disk_limit, disk_ceiling, look_at_ms, low_told_ms;
     bool checks_overdraft;        /* filling.c */
+    bool may_be_behind;           /* filling.c: after a restart, or behind a slow network */
     bool has_disk_loan;           /* Forwarding or a compaction has taken one since the cluster was last healthy. */
     _Atomic uint64_t compacting_bytes;
     struct fs_reserved fs;        /* while it runs */
@@ -425,6 +426,8 @@ void filling_turn(struct sim_shard *s);
 void filling_start(struct sim_node *n);     /* opens its reserve */
 bool filling_disk_figures(void *node, struct disk_figures *disk); /* membership_params.measure_disk */
 struct disk_offer filling_offer(void *shard); /* engine_io.disk_offer */
+uint64_t filling_catch_up_space(void *shard); /* engine_io.catch_up_space */
+void filling_note(struct sim_node *n, const char *line); /* Call it for each line that the node logs. */
 void filling_no_room(struct sim_node *n);   /* a log finds none */
 bool filling_blocks(const struct world *w); /* publishers wait */
 void filling_resume_check(struct world *w); /* The cluster is healthy, so no disk may fall far below its limit. */

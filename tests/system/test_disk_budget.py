@@ -306,6 +306,36 @@ def test_a_returning_node_keeps_its_limit():
             assert [event.body for event in kit.consume(client, "backlog", len(bodies), prefetch=10)] == bodies
 
 
+@pytest.mark.parametrize("remedy", ["space", "purge", "majority"])
+def test_a_node_that_is_behind_declines_entries(remedy):
+    """The leader's log has what the node has missed, and the node catches up by itself when it can or must"""
+    bodies = [b"%*d" % (100000, number) for number in range(70)]
+    with with_small_disk(3, {"disk_free_limit.absolute": 32 * MIB, "wal.size": 64 * MIB}) as (cluster, small):
+        first, second = cluster.nodes[:2]
+        with kit.connected(first) as client:
+            kit.declare(client, "backlog")
+            kit.lead(cluster, "backlog", first)
+            kit.kill(small)
+            kit.publish(client, "backlog", bodies, window=5)
+            other_file = small.dir / "data" / "other.log"
+            other_file.write_bytes(bytes(max(0, free_bytes(small) - 20 * MIB)))
+            kit.start(cluster, small)
+            kit.wait_for_log(small, "catch_up_waits")
+            kit.wait_for_log(small, "transfer_write_failed")
+            assert free_bytes(small) >= 16 * MIB
+            if remedy == "space":
+                other_file.unlink()
+            elif remedy == "majority":
+                kit.kill(second)
+            else:
+                client.call(1, "queue.purge", queue="backlog")
+                bodies = []
+            kit.wait_for("the node has caught up", lambda: kit.has_all(small, "backlog") and not any(
+                one.get("lacks_space") for one in first.get_json("/api/cluster/members")["catching_up"]))
+            assert remedy == "majority" or free_bytes(small) >= 16 * MIB
+            assert [event.body for event in kit.consume(client, "backlog", len(bodies), prefetch=10)] == bodies
+
+
 @pytest.mark.parametrize("size", [10000, 2 * MIB])
 def test_a_standby_keeps_its_limit(size):
     """A fan-out to streams that fits only on the primary waits there"""

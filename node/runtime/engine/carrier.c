@@ -298,6 +298,12 @@ static uint32_t group_io_placed_replicas(void *self, uint32_t group)
     return topology_placed(e->topology, group)->count;
 }
 
+static uint64_t group_io_catch_up_space(void *self)
+{
+    struct engine *e = self;
+    return e->io->catch_up_space(e->io->self);
+}
+
 static uint64_t group_io_position(void *self, uint32_t group, uint8_t node)
 {
     struct engine *e = self;
@@ -389,6 +395,7 @@ void carrier_open(struct engine *e)
         .connected = io_connected,
         .drains = group_io_drains,
         .congestion = io_queued_total,
+        .catch_up_space = e->io->catch_up_space ? group_io_catch_up_space : NULL,
         .position = group_io_position,
         .waiting = group_io_waiting,
         .sends_checkpoint = group_io_sends_checkpoint,

@@ -133,6 +133,13 @@ struct disk_offer disk_room_offer(const struct disk_room *r, uint64_t *ceiling)
                                less(offer.lendable, busy)};
 }
 
+/* It ends where the grants do. The rest of the bound is for the messages that were granted before. */
+uint64_t disk_room_catch_up_space(const struct disk_room *r)
+{
+    if (!r->limit) return UINT64_MAX;
+    return less(r->free_bytes, r->unsaved_bytes + r->compacting_bytes + r->limit - overdraft(r));
+}
+
 /* A node that is short of space, or whose replica waits for it, keeps only a quarter. */
 uint64_t disk_room_reserve(const struct disk_room *r, uint64_t held)
 {

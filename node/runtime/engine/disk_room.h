@@ -56,6 +56,9 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r);
  * from call to call, and begins as UINT64_MAX. */
 struct disk_offer disk_room_offer(const struct disk_room *r, uint64_t *ceiling);
 
+/* Returns the bytes that replicas may write for entries that they have missed (replication/group/space.h). */
+uint64_t disk_room_catch_up_space(const struct disk_room *r);
+
 /* Returns the size that the reserve should get, which has `held` bytes. */
 uint64_t disk_room_reserve(const struct disk_room *r, uint64_t held);
 

@@ -46,6 +46,7 @@ struct engine_io {
     void (*fail)(void *self, int code);
     void (*no_room)(void *self);            /* the disk is full, and the log waits */
     struct disk_offer (*disk_offer)(void *self); /* On shard 0: disk_room_offer(). It may be NULL. */
+    uint64_t (*catch_up_space)(void *self);      /* disk_room_catch_up_space(), measured now. It may be NULL. */
     /* --- links to the shards of other nodes that have the same groups: node/runtime/engine/lines.h --- */
     void (*send)(void *self, uint8_t node, uint64_t way, uint8_t type, struct slice head, const struct part *parts,
                  uint32_t part_count);                         /* `way`: see replication/link/link.h */

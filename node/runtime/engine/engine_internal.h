@@ -124,7 +124,7 @@ struct engine {
     struct engine_witness witness;
     struct engine_tokens tokens;
     uint32_t awaited_replica; /* 1 + the last group that was not opened because the disk had to be probed, or 0 */
-    bool names_histories; /* See struct group_params. */
+    bool names_histories, marks_unreserved; /* See struct group_params. */
     bool is_starting; /* The replicas are being opened for the first time. */
     struct compare_counts compare_counts;
     atomic_bool scrubbing; /* A pass is running. The other shards read this. */

@@ -157,6 +157,7 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .repair_counts = &e->rebuilds[id].counts,
         .stopping = &e->stopping,
         .names_histories = &e->names_histories,
+        .marks_unreserved = id ? &e->marks_unreserved : NULL,
         .floor = e->replicas[id].floor,
         .log = e->log,
         .store = g->store,
@@ -425,6 +426,7 @@ void replicas_found(struct engine *e)
     bool is_done = true;
     if (e->stopping || e->founded_index == topology_index(e->topology)) return;
     e->names_histories = topology_level_is_supported(e->topology);
+    e->marks_unreserved = topology_level(e->topology) >= LEVEL_OF_VERSION_1_3;
     for (uint32_t id = e->params.shard; id < e->params.placement->group_count; id += e->params.shard_count) {
         allow_store_formats(e, id); /* The feature level may have risen. */
         is_done &= found_if_named(e, id);

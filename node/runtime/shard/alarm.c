@@ -34,7 +34,7 @@ static void publish_usage(struct shard *s)
 static bool measure_disk(struct shard *s, struct disk_room *room)
 {
     *room = (struct disk_room){.limit = node_limit_any(s->node, NODE_LIMIT_DISK),
-                               .compacting_bytes = s->compacting_bytes,
+                               .compacting_bytes = node_shard(s->node, 0)->compacting_bytes,
                                .log_file_size = s->settings->log_file_size,
                                .checkpoint_log_bytes = s->settings->checkpoint_log_bytes,
                                .shard_count = s->settings->shard_count};
@@ -58,6 +58,14 @@ struct disk_offer alarm_disk_offer(void *shard)
         room.limit = 0;
     if (disk_room_judge(&room).near) s->alarm_at_ms = 0;
     return disk_room_offer(&room, &s->disk_ceiling);
+}
+
+uint64_t alarm_catch_up_space(void *shard)
+{
+    struct shard *s = shard;
+    struct disk_room room;
+    if (!measure_disk(s, &room) || !node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED)) room.limit = 0;
+    return disk_room_catch_up_space(&room);
 }
 
 bool alarm_disk_figures(void *shard, struct disk_figures *disk)

@@ -253,6 +253,7 @@ uint64_t alarm_memory_excess(const struct shard *s, bool was_low);
 void alarm_hurry_any(struct shard *first);                          /* a log has found no room: shard 0 looks at once */
 bool alarm_disk_figures(void *shard, struct disk_figures *disk);    /* membership_params.measure_disk */
 struct disk_offer alarm_disk_offer(void *shard);                    /* engine_io.disk_offer */
+uint64_t alarm_catch_up_space(void *shard);                         /* engine_io.catch_up_space */
 void alarm_look(struct shard *s);                                   /* in each turn; looks when it is time */
 void alarm_set(struct shard *s, uint8_t node, uint8_t bits);        /* told by a sibling */
 void alarm_heard(struct shard *s, uint8_t node, struct slice told); /* by another node; not empty */

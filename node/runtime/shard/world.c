@@ -240,6 +240,7 @@ void shard_world(struct shard *s, struct engine_io *io)
         .second = io_second,
         .no_room = io_no_room,
         .disk_offer = alarm_disk_offer,
+        .catch_up_space = alarm_catch_up_space,
         .step_ended = io_step_ended,
         .sessions = io_sessions,
         .write = io_write,

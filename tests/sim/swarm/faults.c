@@ -441,7 +441,7 @@ void faults_inject(struct faults *f, enum fault fault)
         break;
     case FAULT_SLOW_NETWORK:
         if (n != other) net_slow(f->w, n->id, other->id, (uint32_t)DRAW(f->s->random, 30, 100), draw_end_ms(f));
-        n->checks_overdraft = other->checks_overdraft = false;
+        n->may_be_behind = other->may_be_behind = true;
         break;
     case FAULT_SLOW_DISK:
         n->slow_until_ms = draw_end_ms(f);

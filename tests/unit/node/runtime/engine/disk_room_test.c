@@ -108,6 +108,17 @@ static void the_reserve_is_not_given_to_another_program(void **state)
     assert_int_equal(disk_room_reserve(&r, held), held / 4);
 }
 
+static void a_replica_catches_up_only_as_far_as_grants_reach(void **state)
+{
+    (void)state;
+    struct disk_room r = {.free_bytes = 100 * MIB, .unsaved_bytes = 10 * MIB, .compacting_bytes = 2 * MIB, .limit = 64 * MIB};
+    assert_int_equal(disk_room_catch_up_space(&r), 40 * MIB);
+    r.free_bytes = 50 * MIB;
+    assert_int_equal(disk_room_catch_up_space(&r), 0);
+    r.limit = 0;
+    assert_int_equal(disk_room_catch_up_space(&r), UINT64_MAX);
+}
+
 static void below_the_limit_only_the_overdraft_is_granted(void **state)
 {
     (void)state;
@@ -208,6 +219,7 @@ int main(void)
         cmocka_unit_test(it_is_looked_at_more_often_the_less_room_there_is),
         cmocka_unit_test(what_is_under_way_fits_on_the_shortest_disk),
         cmocka_unit_test(the_reserve_is_not_given_to_another_program),
+        cmocka_unit_test(a_replica_catches_up_only_as_far_as_grants_reach),
         cmocka_unit_test(below_the_limit_only_the_overdraft_is_granted),
         cmocka_unit_test(each_kind_of_message_leaves_space_for_the_next),
         cmocka_unit_test(an_admitted_message_can_be_forwarded),

@@ -1,0 +1,28 @@
+/* A follower that is behind, and whose disk has no space for the entries that it has missed.
+ *
+ * Messages reserve their disk space only until they are applied (docs/internals/decisions/0047-disk-credit.md). The leader
+ * therefore marks the entries that a follower gets later. A follower without the space declines them, unless the group needs it
+ * for a majority. The leader then pauses, and offers its checkpoint, which lacks what consumers have taken meanwhile.
+ *
+ * Thread: the group's shard. All functions borrow their arguments, and none fails. */
+#ifndef WARREN_REPLICATION_GROUP_SPACE_H
+#define WARREN_REPLICATION_GROUP_SPACE_H
+
+#include "replication/group/group_internal.h"
+
+/* Sets `is_unreserved` and `is_needed` in a leader's message with entries. */
+void space_mark(const struct group *g, struct core_message *m);
+
+/* Returns true while the leader sends `node` no entries. */
+bool space_pauses_peer(const struct group *g, uint8_t node);
+
+/* Handles the report of `node` that it has declined entries. The pause lasts until `until_ms`. */
+void space_note_declined(struct group *g, uint8_t node, uint64_t until_ms);
+
+/* Ends the pause of `node`, whose snapshot transfer has ended. */
+void space_resume_peer(struct group *g, uint8_t node);
+
+/* Returns the received message `m` as the Raft core may have it: without its entries, if this replica declines them. */
+struct core_message space_admit(struct group *g, struct core_message m);
+
+#endif
