@@ -14,6 +14,7 @@ import directory_kit
 import kit
 import rabbitmq
 import stream_client
+from cluster_node import Problem
 from directory_kit import ALL_QUERIES, DECISIONS, GROUPS, PEOPLE, QUERIES, SERVICE, decide
 from http_api import Api
 from program_kit import require_proton
@@ -254,8 +255,8 @@ def test_advanced_config():
         check_decisions(node)
         kit.terminate(node)
         (node.dir / "data" / "ldap").unlink()       # Older versions do not write this file.
-        kit.start(cluster, node)
-        assert decide(node, "anna", "anna secret") == 403, "after an upgrade"
+        with pytest.raises(Problem, match="set auth_ldap.enabled"):
+            kit.start(cluster, node)
 
 
 class Rabbit(rabbitmq.Node):

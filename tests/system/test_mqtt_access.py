@@ -93,7 +93,8 @@ def check_forged_headers(node, api):
         for queue in "seen", "dying":
             channel.call(1, "queue.bind", queue=queue, exchange="amq.topic", routing_key="born.#")
         client.publish("born/a.b", b"x", qos=2, retain=True, user_properties=[("CC", "f.cc"), ("x-opt-mqtt-client-id", "other")])
-        assert kit.consume(channel, "seen", 1)[0].properties == {"delivery_mode": 2}, "what AMQP sees of an MQTT message"
+        assert kit.consume(channel, "seen", 1)[0].properties == {"delivery_mode": 2, "headers": {"x-opt-mqtt-topic": "born/a.b"}}, \
+            "what AMQP sees of an MQTT message"
     message = client.receive()
     assert (message.topic, message.qos, message.retain) == ("f/dead", 1, False), "its dead letter"
 

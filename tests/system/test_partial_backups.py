@@ -67,8 +67,7 @@ def test_damaged_backup() -> None:
         refused(target, UNAVAILABLE, "not empty", "restore", folder, "--skip-damaged")
         assert (drain(target, "orders"), drain(target, "mail")) == (ORDERS, [b"second mail"]), "the intact messages"
         assert Api(target).get("/restore")["links_held"], "a link to another broker has started"
-        links, = new.dir.glob("restore-*")
-        ctl(target, "import_definitions", links)
+        ctl(target, "restore", "resume", "--links")
         assert not Api(target).get("/restore")["links_held"] and not list(new.dir.glob("warren-work-*"))
         before, after = api.get("/definitions"), Api(target).get("/definitions")
         for kind in "vhosts", "topic_permissions", "parameters", "policies", "queues", "exchanges", "bindings":

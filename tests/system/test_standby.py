@@ -372,6 +372,7 @@ def test_links_follow_the_primary_role() -> None:
             a.api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": uri}})
             a.api.put("/policies/%2F/up", {"pattern": "^amq.topic$", "definition": {"federation-upstream": "up"}})
             a.api.put("/cluster/event-exchange", expect=None)
+            a.ctl("start_links")
             pair(a, b)
 
             def remote_queues() -> list[str]:

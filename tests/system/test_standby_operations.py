@@ -141,7 +141,8 @@ def test_metrics() -> None:
         pair.wan.send(signal.SIGCONT)
         kit.wait_for("both report a low RPO", lambda: all(kit.metric(node, "warren_standby_rpo_seconds") < 1.5 for node in nodes))
         text = pair.ctl(1, "haproxy-config", "--other-site", "b1=127.0.0.2, 127.0.0.3:1:2")
-        for line in (f"server b1 127.0.0.2:{nodes[0].amqp_port} check port {nodes[0].http_port}", "server other-site-2 127.0.0.3:1 "):
+        for line in (f"server b1 127.0.0.2:{nodes[0].amqp_port} check source 127.255.255.254 port {nodes[0].http_port}",
+                     "server other-site-2 127.0.0.3:1 "):
             assert line in text, f"{line!r} is not in:\n{text}"
 
 

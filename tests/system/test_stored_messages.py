@@ -43,6 +43,7 @@ def store_messages(node):
         kit.publish(connection, "", [b"committed"], "orders", headers={"x-half-message": "t1"})
         connection.call(1, "queue.delete", queue="out")
         connection.call(1, "exchange.delete", exchange="orders")
+        Api(node).put("/vhost-limits/%2F/max-queues", {"value": 0}, expect=204)     # Otherwise the message would be parked in a queue.
         kit.publish(connection, "", [b""], headers={"x-half-commit": "t1"})
     kit.wait_for("a search shows every message", lambda: states(Api(node)) == STATES)
     return client
