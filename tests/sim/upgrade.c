@@ -20,8 +20,8 @@ void upgrade_tick(struct world *w)
     struct slice none = {0};
     if (upgrade_tells_levels(w) || w->now_ms % AGAIN_MS || !node_alive(n) || !node_group(n, 0)) return;
     if (topology_level(node_topology(n)) || broker_leader(node_broker(n), 0) != n->id) return;
-    for (uint8_t node = 1; node <= SIM_NODES; node++) {
-        struct topology_command tell = member_tell_command(node, none, none, none, none);
+    for (int node = 1; node <= SIM_NODES; node++) {
+        struct topology_command tell = member_tell_command((uint8_t)node, none, none, none, none);
         tell.group = LEVEL_NOW;
         broker_change(node_broker(n), &tell, NULL, NULL);
     }

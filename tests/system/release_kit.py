@@ -4,6 +4,7 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import tarfile
 
 import pytest
 
@@ -27,6 +28,11 @@ def binary_of(release: str) -> str:
     if not last_release.is_available(release):
         pytest.skip(f"the history of this checkout does not have {release}")
     return str(last_release.binary(release))
+
+
+def unpack(name: str, folder: pathlib.Path) -> None:
+    with tarfile.open(RELEASES / f"{name}.tar.xz") as kept:
+        kept.extractall(folder, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))    # Debian 12 has none
 
 
 def check_with_mqtt(node: Node) -> None:

@@ -13,8 +13,7 @@ import faults
 import kit
 import places
 from ctl_kit import url_of, warrenctl
-from release_kit import binary_of
-from test_releases import unpack
+from release_kit import binary_of, unpack
 
 import bridge_contents
 from bridge_contents import CONTROL, HELD, VHOST, lengths

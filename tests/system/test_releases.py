@@ -1,9 +1,7 @@
 """The data that each release has stored opens whole (tests/releases/README.md)."""
 
 import contextlib
-import pathlib
 import sys
-import tarfile
 from collections.abc import Iterator
 
 import pytest
@@ -12,7 +10,7 @@ import kit
 import mqtt_kit
 import places
 from cluster import Cluster
-from release_kit import check_nothing_is_damaged, check_transactions, check_with_mqtt
+from release_kit import check_nothing_is_damaged, check_transactions, check_with_mqtt, unpack
 
 RELEASES = places.ROOT / "tests" / "releases"
 sys.path[:0] = [str(RELEASES)]
@@ -23,11 +21,6 @@ import killed_contents  # noqa: E402
 
 CHECKS = {"caa49d8": contents.check, "df0d79b": backup_contents.check, "89d7b1b4": check_with_mqtt, "d3352f2d": check_with_mqtt,
           "a0778a49f": check_with_mqtt, "1.2.0": check_with_mqtt}
-
-
-def unpack(name: str, folder: pathlib.Path) -> None:
-    with tarfile.open(RELEASES / f"{name}.tar.xz") as kept:
-        kept.extractall(folder, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))    # Debian 12 has none
 
 
 @contextlib.contextmanager

@@ -294,7 +294,8 @@ def test_cpu_quotas(tmp_path):
 def test_frequent_exceptions_fail_a_soak():
     """An exception of the simulator may apply now and then, but not far more often than its table says"""
     for applied, code in (2, 0), (200, 1):
-        lines = "".join(f"seed {seed}: 3 nodes{'; exceptions: unrecognisable-copy second-outage' * (seed < applied)}\n" for seed in range(1000))
+        lines = "".join(f"seed {seed}: 3 nodes{'; exceptions: unrecognisable-copy second-outage' * (seed < applied)}\n"
+                        for seed in range(1000))
         assert subprocess.run([RUNNER.parent / "sim/exceptions.py", "swarm"], input=lines, text=True, check=False).returncode == code
 
 

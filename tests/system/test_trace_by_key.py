@@ -71,7 +71,7 @@ def test_reasons_and_limits():
         set_policy(api, age="1h")
         cases = {"expired": {"x-message-ttl": 0}, "length_limit": {"x-max-length": 0}, "queue_deleted": {}}
         for queue, arguments in {**cases, "lost": {"x-message-ttl": 0, "x-dead-letter-exchange": "amq.fanout",
-                                                  "x-dead-letter-strategy": "at-most-once"}, "kept": {}}.items():
+                                                   "x-dead-letter-strategy": "at-most-once"}, "kept": {}}.items():
             kit.declare(connection, queue, arguments=arguments)
             kit.publish(connection, queue, [b"m"], message_id="key")
         kit.declare(connection, "purged")
