@@ -70,13 +70,13 @@ static void assert_retention(const struct topology *t, const char *name, bool is
 
 /* `chosen` is the operator's setting in version 1.2, or NULL if the data has never been opened by that version. */
 static const struct history {
-    uint16_t first_level;
     const char *chosen;
+    uint16_t first_level;
     bool is_old;
 } histories[] = {
-    {LEVEL_OF_VERSION_1, NULL, true},     {LEVEL_OF_VERSION_1, "auto", true},    {LEVEL_OF_VERSION_1, "1.1", false},
-    {LEVEL_OF_VERSION_1_1, NULL, false},  {LEVEL_OF_VERSION_1_1, "auto", false}, {LEVEL_OF_VERSION_1_2, "1.0", true},
-    {LEVEL_OF_VERSION_1_2, "auto", false},
+    {NULL, LEVEL_OF_VERSION_1, true},     {"auto", LEVEL_OF_VERSION_1, true},    {"1.1", LEVEL_OF_VERSION_1, false},
+    {NULL, LEVEL_OF_VERSION_1_1, false},  {"auto", LEVEL_OF_VERSION_1_1, false}, {"1.0", LEVEL_OF_VERSION_1_2, true},
+    {"auto", LEVEL_OF_VERSION_1_2, false},
 };
 
 static struct topology *create_with_history(const struct history *h)
