@@ -184,8 +184,9 @@ bool host_set_aside_forwarded(struct host *h, const struct effect *record, uint6
 
 void host_set_aside(struct host *h)
 {
-    struct group_status status;
     if (!may_set_aside(h)) return;
+    struct group_status status;
+    group_status(h->group, &status);
     struct group_lost_items lost = group_take_lost(h->group);
     if (!lost.is_new && !h->has_unreadable_deliveries) return;
     for (size_t i = 0; i < lost.count; i++) {
