@@ -237,6 +237,13 @@ groups:
         annotations:
           summary: 'The {{ $labels.kind }} link {{ $labels.name }} on {{ $labels.instance }} cannot deliver {{ $value }} messages'
           description: 'They wait at the source. Read undeliverable_reason in GET /api/shovels or GET /api/federation-links, and remove that cause. See docs/operate/links.md#undeliverable-messages'
+      - alert: WarrenCutoverPaused
+        expr: warren_cutover_paused == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'A cut-over has kept its clients out of both brokers for a minute'
+          description: 'Run warrenctl migrate status. Repeat warrenctl migrate cutover if it no longer runs, or add --abort. See docs/operate/migration.md#if-it-is-interrupted'
       - alert: WarrenLinkLeftQueue
         expr: warren_link_cleanups > 0
         for: 15m

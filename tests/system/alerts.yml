@@ -72,6 +72,16 @@ tests:
       - eval_time: 5m
         alertname: WarrenLinkUndeliverable
         exp_alerts: [{exp_labels: {instance: a, kind: shovel, name: s, severity: warning}, exp_annotations: {summary: 'The shovel link s on a cannot deliver 1 messages', description: 'They wait at the source. Read undeliverable_reason in GET /api/shovels or GET /api/federation-links, and remove that cause. See docs/operate/links.md#undeliverable-messages'}}]
+  - name: a cut-over pauses briefly, and another stays paused
+    interval: 1m
+    input_series:
+      - {series: 'warren_cutover_paused{instance="a"}', values: '0 1 0 1 1 0'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: WarrenCutoverPaused}
+      - eval_time: 4m
+        alertname: WarrenCutoverPaused
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'A cut-over has kept its clients out of both brokers for a minute', description: 'Run warrenctl migrate status. Repeat warrenctl migrate cutover if it no longer runs, or add --abort. See docs/operate/migration.md#if-it-is-interrupted'}}]
+      - {eval_time: 5m, alertname: WarrenCutoverPaused}
   - name: transactions stay open for ten minutes
     interval: 1m
     input_series:

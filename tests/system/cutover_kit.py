@@ -75,10 +75,18 @@ class Site(Pair):
 
     def await_the_end(self) -> None:
         """Waits for the drain, and removes it."""
-        kit.wait_for("the source can be stopped", lambda: self.status().get("can_stop_source", True), 120, 1)
+        def can_stop() -> bool:
+            with self.spawn("status", "--formatter", "json") as tool:   # It fails while a restarted node has not shown its queues.
+                return bool(json.loads(tool.communicate()[0]).get("can_stop_source", not tool.returncode))
+
+        kit.wait_for("the source can be stopped", can_stop, 120, 1)
         self.migrate("finish")
         self.assert_no_migration()
         assert self.warren.api.find(f"/api/users/{OWN}") is None
+
+    def is_paused(self) -> bool:
+        """Returns the metric of the alert."""
+        return b"\nwarren_cutover_paused 1\n" in bytes(self.warren.api.exchange("GET", "/metrics")[1])
 
     def delete_in_closed_warren(self, stream: str) -> None:
         """The next cut-over then copies the stream from its start."""
@@ -93,7 +101,7 @@ class Site(Pair):
 
 @contextlib.contextmanager
 def site(version: str = "3.10", rabbit_nodes: int = 1, warren_nodes: int = 1,
-         rabbit_settings: dict[str, str] | None = None) -> typing.Iterator[Site]:
+         rabbit_settings: dict[str, str] | None = None, plugins: tuple[str, ...] = ()) -> typing.Iterator[Site]:
     prefix = rabbitmq.newer_prefix(version) if version != "3.10" else None
     if not (rabbitmq.is_installed() if version == "3.10" else prefix):
         raise kit.Skip(f"RabbitMQ {version} is not installed; ha/setup test does it")
@@ -103,7 +111,7 @@ def site(version: str = "3.10", rabbit_nodes: int = 1, warren_nodes: int = 1,
         brokers, sides = RabbitCluster(folder, free_base_port(), rabbit_nodes, prefix), []
         for node in brokers.nodes:
             http_port, stream_port = brokers.base_port + HTTP_OFFSET + node.number, brokers.base_port + 4 + node.number
-            node.extra_plugins = PLUGINS
+            node.extra_plugins = (*PLUGINS, *plugins)
             node.extra_settings = {"management.tcp.ip": "127.0.0.1", "management.tcp.port": str(http_port),
                                    "stream.listeners.tcp.1": f"127.0.0.1:{stream_port}", "stream.advertised_host": "127.0.0.1",
                                    **(rabbit_settings or {})}

@@ -6,7 +6,6 @@ import json
 import queue
 import re
 import signal
-import sys
 import threading
 import time
 
@@ -15,10 +14,7 @@ import pytest
 import kit
 import shop
 from cutover_kit import site, stored_offset
-from migrate_kit import QUORUM, ROOT, ready, send
-
-sys.path.append(str(ROOT / "tests" / "bench"))
-import host
+from migrate_kit import QUORUM, ready, send
 
 STEPS = ("prepare", "close", "copy", "move", "switch", "drain")
 BACKLOGS = {"held.classic": {}, "held.quorum": QUORUM}
@@ -234,18 +230,23 @@ def a_full_target_stops_the_move(both):
     both.rabbit.fill("odd", [b"before"])
     both.warren.api.put("/api/operator-policies/%2F/full", {"pattern": "^odd$", "definition": {"max-length": 0}})
     assert "max-length of 'odd'" in both.migrate(*both.words, fails=True)
-    assert "The clients are paused" in both.migrate(*both.words, "--accept", "limits", "--timeout", "5", fails=True)
-    both.migrate("cutover", "--abort")
+    assert "the clients use RabbitMQ again" in both.migrate(*both.words, "--accept", "limits", "--timeout", "5", fails=True)
     both.warren.api.delete("/api/operator-policies/%2F/full")
     assert kit.bodies_of(both.front.take("odd", 1)) == [b"before"]
 
 
 def a_shortfall_stops_the_switch(both):
-    fill_backlogs(both.rabbit)
-    interrupted_at(both, "move")
-    kit.wait_for("the queue has moved", lambda: ready(both.warren, "held.classic") == BACKLOG, CATCH_UP_S)
-    both.warren.api.delete("/api/queues/%2F/held.classic/contents")
-    assert f"(0 of {BACKLOG})" in both.migrate("cutover", fails=True) and both.status()["step"] == "move"
+    def lose_a_queue():
+        fill_backlogs(both.rabbit)
+        interrupted_at(both, "move")
+        assert both.is_paused()
+        kit.wait_for("the queue has moved", lambda: ready(both.warren, "held.classic") == BACKLOG, CATCH_UP_S)
+        both.warren.api.delete("/api/queues/%2F/held.classic/contents")
+
+    lose_a_queue()
+    assert f"(0 of {BACKLOG})" in both.migrate("cutover", fails=True) and both.product() == "RabbitMQ" and not both.is_paused()
+    assert kit.bodies_of(both.rabbit.take("held.quorum", BACKLOG)) == kit.numbered(BACKLOG)
+    lose_a_queue()
     assert f"{BACKLOG} fewer" in both.migrate("cutover", "--accept", "shortfall", fails=True) and both.product() == "Warren"
     assert "rabbitmq-permissions-" in both.migrate("cutover", "--abort")
     both.warren.take("held.quorum", BACKLOG)
@@ -356,15 +357,9 @@ def consume_plainly(side, name):
 @pytest.mark.limit(900)
 @pytest.mark.parametrize("version", ["3.10", "4.2"])
 def test_speed(version):
-    """The backlog moves at four fifths of the rate at which RabbitMQ delivers it to plain consumers, or faster"""
+    """The backlog moves at four fifths of the rate at which RabbitMQ delivers it to plain consumers, or faster, on shared cores"""
     names = [f"speed-{number}" for number in range(SPEED_QUEUES)]
-    # The brokers get separate cores, as on separate servers. Otherwise the CPU time that Warren uses would slow RabbitMQ down.
-    cores = host.cores()
-    half = (len(cores) + 1) // 2
-    host.confine([], cores[:half])
     with site(version) as both, concurrent.futures.ThreadPoolExecutor(SPEED_QUEUES) as pool:
-        host.confine([node.process.pid() for node in both.cluster.nodes], cores[half:] or cores)
-
         def fill():
             for number, name in enumerate(names):
                 both.rabbit.fill(name, [], QUORUM if number % 2 else {})

@@ -84,8 +84,7 @@ def further_vhosts_join_the_drain(operator, rabbit, warren):
     warren.api.put("/api/permissions/c/guest", EVERYTHING)
     warren.api.put("/api/operator-policies/c/full", {"pattern": "^work$", "definition": {"max-length": 0}})
     further = ["--vhost", "a b", "--vhost", "c"]
-    assert "The clients are paused" in operator.cut_over(*further, "--accept", "limits", "--timeout", "8", fails=True)
-    assert "The drain of the other vhosts continues" in operator.run("cutover", "--abort")
+    assert "The drain of the other vhosts continues" in operator.cut_over(*further, "--accept", "limits", "--timeout", "8", fails=True)
     assert [admits(rabbit, vhost) for vhost in VHOSTS] == [False, True, True] and "Keep RabbitMQ" in operator.run("status")
     warren.api.delete("/api/operator-policies/c/full")
     operator.cut_over(*further)

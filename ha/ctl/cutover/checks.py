@@ -13,8 +13,8 @@ from ..migrate.migrate_check import keys_where
 from ..migrate.migrate_clients import describe, grouped
 from ..migrate.migrate_findings import CONFLICT, NOTE, Finding, about, risk
 from ..migrate.migrate_state import Store
-from . import differences, fence, topology
-from .pair import clients_of, counts, lasting_queues, streams_among
+from . import differences, fence, proof, topology
+from .pair import about_unlisted, clients_of, counts, lasting_queues, streams_among
 
 # The estimate uses the rates of a busy machine with two cores.
 FIXED_S, QUEUE_S, CLIENT_S = 2.0, 0.04, 0.005
@@ -155,6 +155,7 @@ def _queues_of_target(target: Broker, reverses: bool) -> dict[Key, Item]:
     """Returns the target's queues. Their `messages` are those that would come before the backlog."""
     queues = migrate_limits.current_queues(target)
     scheduled = set(migrate_scheduled.unread_with_dead_letters(target, queues) if reverses else [])
+    scheduled |= {(one["vhost"], one["destination"]) for one in fence.own_bindings(target) if one["destination_type"] == "queue"}
     lasting = lasting_queues(queues)
     try:
         lengths = counts(target, lasting)
@@ -183,13 +184,13 @@ def make_plan(call: Call, source: Broker, target: Broker, state: Item) -> Plan:
              if is_temporary(queues.get(key_of(one), {}))}
     with contextlib.suppress(Failure):  # The statistics have to do for an administrator without permissions in the vhosts.
         found = counts(source, lasting)
+        unread = {key: unread[key] for key in migrate_scheduled.without_consumers(source, set(unread))}
         delaying = set(migrate_scheduled.delay_queues(source, unread, found))
         ready |= counts(source, [key for key in ready if source is rabbit and not queues[key].get("exclusive")])
     records = Store(call).listing()
     plan = plan_of(Facts(
         source.title, target.title, queues, found, delaying, source.clients(), target_queues, clients_of(target),
-        other_clients=[one for one in clients_of(Broker(source.title, source.api, None))
-                       if switches_all and not source.covers(one["vhost"])],
+        other_clients=[one for one in clients_of(source.whole()) if not source.covers(one["vhost"])] if switches_all else [],
         ready=ready, users={user["name"] for user in source.api.get("/api/users")},
         backends=[name for node in source.api.get("/api/nodes") for name in node.get("enabled_plugins", [])
                   if source is rabbit and name.startswith("rabbitmq_auth_backend_") and not name.endswith("_cache")],
@@ -206,7 +207,16 @@ def make_plan(call: Call, source: Broker, target: Broker, state: Item) -> Plan:
     is_importable = all(one.severity != CONFLICT for one in difference.findings)
     limits = [] if not is_importable else _limits(copied, target_queues, rabbit, target, difference.document)
     notes = differences.find(rabbit, target, copied, difference.document) if source is rabbit and call.option("dry-run") else []
-    return plan._replace(findings=[*difference.findings, *plan.findings, *limits, *notes])
+    return plan._replace(findings=[*difference.findings, *plan.findings, *limits, *_blind_spots(rabbit, source), *notes])
+
+
+def _blind_spots(rabbit: Rabbit, source: Broker) -> list[Finding]:
+    """A connection can be unlisted for a moment. One that stays so could not be closed."""
+    deadline = time.monotonic() + migrate_limits.STATISTICS_AGE_S
+    while (unlisted := source.current_connections()[1]) and time.monotonic() < deadline:
+        time.sleep(proof.POLL_S)
+    return [*proof.risks(rabbit.api.get("/api/overview")["rabbitmq_version"], rabbit.has_statistics),
+            *(Finding(CONFLICT, text) for text in about_unlisted(source, unlisted))]
 
 
 def _limits(queues: dict[Key, Item], there: dict[Key, Item], rabbit: Rabbit, target: Broker, document: Item) -> list[Finding]:

@@ -1,5 +1,6 @@
 """`migrate cutover`, and `migrate status` and `migrate finish` during one: the options, the refusals and the report."""
 
+import contextlib
 import math
 import secrets
 import sys
@@ -16,6 +17,7 @@ from . import checks, drain, fence, steps, switch
 from .journal import Journal
 from .pair import Pair
 from .steps import Cutover
+from .watchdog import Interrupted
 
 MAX_PAUSE_S = 30.0
 NO_CUTOVER = "No cut-over is in progress."
@@ -189,42 +191,74 @@ def _run(pair: Pair, administrator: Rabbit | None, findings: typing.Sequence[Fin
     def announce(text: str) -> None:
         pair.progress.end()
         if not pair.progress.silent:
-            print(text, file=sys.stderr, flush=True)
+            with contextlib.suppress(OSError):  # A terminal that has hung up must not stop the abort.
+                print(text, file=sys.stderr, flush=True)
 
     work, rows = Cutover(pair, announce), []
     try:
         if state["step"] not in (steps.DONE, steps.ABORTED):
-            pair.create_users(administrator, needs_rabbitmq=state["step"] == steps.PREPARE or "closed_at" in state)
+            pair.create_users(administrator, needs_rabbitmq=state["step"] == steps.PREPARE or
+                              ("closed_at" in state and state["step"] not in steps.ABORT_STEPS))
             work.run()
             rows = [] if state["step"] == steps.ABORTED else work.rows()
         shortfalls = work.shortfalls() if call.words[0] == "cutover" else []
         findings, step = [*findings, *(drain.notes(pair) if work.remainder else [])], state["step"]
         advice = [] if work.remainder else work.remove()
-    except Failure as failure:
-        raise Failure(f"{failure.text}\n{_situation(pair)}", failure.code, data=failure.data) from None
+    except (Failure, Interrupted) as error:
+        failure = error if isinstance(error, Failure) else Failure(str(error), TEMPORARY)
+        call.api.connection.close()     # A request may have been interrupted.
+        outcome = _undo(pair, announce, failure) if state["step"] in steps.UNDOABLE else _situation(pair)
+        raise Failure(f"{failure.text}\n{outcome}", failure.code, data=failure.data) from None
     finally:
         pair.progress.end()
     if step == steps.ABORTED:
-        return _report([f"The cut-over is aborted. {pair.source.title} is open, and has all its messages.", *advice], step=step)
+        return _report([f"The cut-over is aborted. {pair.source.title} is open, and has all its messages.", *advice], step=step,
+                       advice=advice)
     pause_s = round(state["opened_at"] - state["closed_at"], 1) if "opened_at" in state else 0
     lines = [f"The clients use {pair.target.title}" + (f", after a pause of {pause_s:g} s." if pause_s else "."),
              *(["Make the same change in HAProxy's configuration, because a reload undoes the switch."] if work.switch.proxies else []),
-             *_outlook(pair, work.remainder), *advice]
-    result = _report(lines, findings, rows, step=step, pause_seconds=pause_s, **_prospects(state, work.remainder))
+             *_outlook(pair, work.remainder, work.unseen), *advice]
+    result = _report(lines, findings, rows, step=step, pause_seconds=pause_s, **_prospects(state, work.remainder, work.unseen))
     if shortfalls:
         raise Failure(f"{result.text}\nThese queues have fewer messages in {pair.target.title} than they had. Unless the messages have "
                       f"expired or were duplicates, look for a consumer or a purge: {', '.join(shortfalls)}", PARTIAL, bare=True,
                       data={**result.data, "result": "error"})
+    return _unless_unseen(result)
+
+
+def _undo(pair: Pair, announce: typing.Callable[[str], None], failure: Failure) -> str:
+    """Aborts after a failure in the pause, and says where the clients are. It gives up the order only if --overtake allows that."""
+    call, journal = pair.call, pair.journal
+    announce(f"failed: {failure.text}")
+    try:
+        with pair.watchdog.armed():
+            journal.check_owner()
+        advice = _abort(call, journal, None).data["advice"]
+    except (Failure, Interrupted) as error:
+        text = f"{pair.source.title} was not reopened: {error}" if journal.state.get("is_paused") else str(error)
+        return text if journal.state["step"] in steps.ABORT_STEPS else f"{text}\n{_situation(pair)}"
+    return "\n".join([f"The cut-over is aborted, and the clients use {pair.source.title} again. Remove the cause, and repeat the command.",
+                      *advice])
+
+
+def _unless_unseen(result: Report) -> Report:
+    if set(result.data["unseen"]) & set(result.data["remainder"]):
+        raise Failure(result.text, TEMPORARY, bare=True, data={**result.data, "result": "error"})
     return result
 
 
-def _prospects(state: Item, remainder: list[str]) -> Item:
+def _prospects(state: Item, remainder: list[str], unseen: list[str]) -> Item:
     others = state["other_vhosts"]
-    return {"remainder": remainder, "other_vhosts": others, "can_stop_source": not remainder and not others}
+    return {"remainder": remainder, "unseen": unseen, "other_vhosts": others, "can_stop_source": not (remainder or unseen or others)}
 
 
-def _outlook(pair: Pair, remainder: list[str]) -> list[str]:
+def _outlook(pair: Pair, remainder: list[str], unseen: list[str]) -> list[str]:
     source = pair.source.title
+    if set(unseen) & set(remainder):
+        return [f"Keep {source} running, because it has not shown that it is empty. Run warrenctl migrate finish to try again. If you "
+                "have checked it yourself, add --accept unverified.", *(f"  {line}" for line in remainder[:NAMES_SHOWN])]
+    if unseen and not remainder:
+        return [f"No message was found in {source}, but this was not verified:", *(f"  {line}" for line in unseen[:NAMES_SHOWN])]
     if remainder:
         return [f"Keep {source} running. Its scheduled messages move when they are due, and warrenctl migrate status tells when it can be "
                 "stopped. If other messages remain, run warrenctl migrate finish.", *(f"  {line}" for line in remainder[:NAMES_SHOWN])]
@@ -237,8 +271,9 @@ def _situation(pair: Pair) -> str:
     """Tells the operator where the clients are, and what to do."""
     step = pair.journal.state["step"]
     if step in steps.ABORT_STEPS:
-        return (f"The abort is at the step '{step}'. Repeat warrenctl migrate cutover --abort; with --overtake, it reopens "
-                f"{pair.source.title} at once and gives up the order.")
+        return f"The abort is at the step '{step}'. Repeat warrenctl migrate cutover --abort" + (
+            f"; with --overtake, it reopens {pair.source.title} at once and gives up the order. The clients are paused."
+            if pair.journal.state.get("is_paused") else ".")
     if step in (steps.DRAIN, steps.DONE):
         return f"The clients use {pair.target.title}."
     if step == steps.SWITCH:
@@ -254,14 +289,16 @@ def status(call: Call, journal: Journal) -> Report:
              _situation(pair)]
     if step not in (steps.DRAIN, steps.DONE):
         return _report(lines, step=step, can_stop_source=False)
-    remainder = drain.remainder(pair) if step == steps.DRAIN else []
+    held, unseen, _ = drain.remainder(pair, is_thorough=False) if step == steps.DRAIN else drain.Remainder([], [])
+    remainder = [*unseen, *held]
     if step == steps.DRAIN:
         journal.state["other_vhosts"] = fence.other_vhosts(pair)
     if not remainder and step == steps.DRAIN and not call.option("dry-run"):
         journal.record(step=steps.DONE)
         fence.seal(pair)
-    return _report([*lines, *_outlook(pair, remainder), *([] if remainder else ["Run warrenctl migrate finish to remove the drain."])],
-                   drain.notes(pair) if remainder else [], step=journal.state["step"], **_prospects(journal.state, remainder))
+    lines += [*_outlook(pair, remainder, unseen), *([] if remainder else ["Run warrenctl migrate finish to remove the drain."])]
+    return _unless_unseen(_report(lines, drain.notes(pair) if remainder else [], step=journal.state["step"],
+                                  **_prospects(journal.state, remainder, unseen)))
 
 
 def finish(call: Call, journal: Journal) -> Report:

@@ -3,12 +3,12 @@
 import time
 import typing
 
-from ..migrate import migrate_limits, migrate_link, migrate_scheduled
-from ..migrate.migrate_brokers import Item, Key, is_stream, is_temporary, key_of, length_of, named
+from ..migrate import migrate_link, migrate_scheduled
+from ..migrate.migrate_brokers import OWN_NAME, Item, Key, is_stream, is_temporary, key_of, named
 from ..migrate.migrate_clients import describe
 from ..migrate.migrate_findings import NOTE, Finding, about
-from . import fence, shovels, streams
-from .pair import DOWN, Pair, certain_counts, clients_of, counts, lasting_queues, streams_among
+from . import fence, proof, shovels, streams
+from .pair import DOWN, Pair, about_unlisted, certain_counts, counts, lasting_queues, streams_among
 from .shovels import DRAIN
 
 UNREAD = "unread"   # the journal's list of the queues that had a dead-letter exchange and no reader before the pause
@@ -27,6 +27,14 @@ class Backlog(typing.NamedTuple):
         return self.counts.keys() - self.delaying
 
 
+class Remainder(typing.NamedTuple):
+    """The source can be stopped if both lists are empty."""
+
+    held: list[str]                 # describes what it has, or could still receive
+    unseen: list[str]               # describes what it has not shown
+    withheld: set[Key] = set()      # the lasting queues with messages that they do not deliver at present
+
+
 def _unread(pair: Pair) -> set[Key]:
     return {(vhost, name) for vhost, name in pair.journal.read_list(UNREAD)}
 
@@ -34,7 +42,8 @@ def _unread(pair: Pair) -> set[Key]:
 def note_unread(pair: Pair) -> None:
     """Call it while the source's clients are still there, and before a shovel reads its queues."""
     others = {key for key in _unread(pair) if not pair.source.covers(key[0])}
-    pair.journal.write_list(UNREAD, sorted(others | migrate_scheduled.unread_with_dead_letters(pair.source, pair.source.queues())))
+    unread = migrate_scheduled.unread_with_dead_letters(pair.source, pair.source.queues())
+    pair.journal.write_list(UNREAD, sorted(others | migrate_scheduled.without_consumers(pair.source, unread)))
 
 
 def survey(pair: Pair) -> Backlog:
@@ -67,28 +76,34 @@ def start(pair: Pair, backlog: Backlog) -> set[Key]:
     return backlog.fed | waiting
 
 
-def holdings(pair: Pair, queues: dict[Key, Item]) -> list[str]:
-    """Describes what the source holds, or could still receive, without waiting. `queues` are its own."""
+def _counted(pair: Pair, queues: dict[Key, Item]) -> dict[Key, Item]:
     accepted = {*pair.journal.state["accepted"], *pair.call.option("accept", [])}
+    return {key: queue for key, queue in queues.items() if not queue.get("exclusive") and
+            not (is_temporary(queue) and "leftovers" in accepted)}
+
+
+def holdings(pair: Pair, queues: dict[Key, Item]) -> tuple[Remainder, dict[Key, int]]:
+    """Asks the first sources, without waiting. `queues` are the source's. Also returns their counts."""
     is_schedule_over = pair.journal.state.get("is_schedule_over")
-    counted = [key for key, queue in queues.items() if not is_stream(queue) and not queue.get("exclusive") and
-               not (is_temporary(queue) and "leftovers" in accepted)]
-    return [
-        *(["a node of RabbitMQ is down or cut off"] if pair.is_forward and pair.rabbit.outage() else []),
-        *(f"{describe(client)} is connected" for client in clients_of(pair.source)),
+    found = certain_counts(pair.source, [key for key, queue in _counted(pair, queues).items() if not is_stream(queue)])
+    connections, unlisted = pair.source.current_connections()
+    unseen = [*(["a node of RabbitMQ is down or cut off"] if pair.is_forward and pair.rabbit.outage() else []),
+              *about_unlisted(pair.source, unlisted), *(f"queue {named(key)} is down" for key, count in found.items() if count == DOWN)]
+    return Remainder([
+        *(f"{describe(one)} is connected" for one in connections if one.get("user") != OWN_NAME),
         *(f"user '{one['user']}' has permissions in vhost '{one['vhost']}' again; warrenctl migrate finish deletes them"
           for one in fence.permissions_of(pair.source)),
         *(f"exchange {named(key_of(one))} " + (f"has {one['messages_delayed']} delayed messages" if one.get("messages_delayed") else
                                                "can have delayed messages; after the longest delay, run warrenctl migrate finish "
                                                "--accept schedule")
           for one in _delaying_exchanges(pair) if one.get("messages_delayed") or not is_schedule_over),
-        *(f"queue {named(key)} " + ("is down" if count == DOWN else f"has {count} messages") +
+        *(f"queue {named(key)} has {count} messages" +
           ("; an auto-delete queue does not move, so consume them, or add --accept leftovers" if is_temporary(queues[key]) else "")
-          for key, count in certain_counts(pair.source, counted).items() if count),
+          for key, count in found.items() if count > 0),
         *(f"stream {named(key)} has {count} messages to copy" for key in streams_among(queues)
           if (count := streams.backlog(pair, key, queues[key]))),
         *(f"'{name}': {trouble}" for name, status in shovels.statuses(pair).items()
-          if (trouble := _trouble_of(status)))]
+          if (trouble := _trouble_of(status)))], unseen), found
 
 
 def _trouble_of(status: Item) -> str | None:
@@ -97,18 +112,23 @@ def _trouble_of(status: Item) -> str | None:
     return None
 
 
-def remainder(pair: Pair) -> list[str]:
-    """Like holdings(), but an empty result is verified: a message that passes between two queues is found by the second count.
+def remainder(pair: Pair, is_thorough: bool = True) -> Remainder:
+    """Counts, asks the second sources, and counts again, which also finds a message that passes between two queues.
 
-    Only RabbitMQ's statistics have unacknowledged messages and pending dead letters, so it waits for them where those are possible."""
+    Unless it `is_thorough`, it returns as soon as it knows of one message."""
     pair.check_identity()
     queues = pair.source.queues()
-    if found := holdings(pair, queues):
-        return found
-    needs_statistics = pair.is_forward and (bool(shovels.statuses(pair, DRAIN)) or any(
-        migrate_limits.may_hold_dead_letters(queue) for queue in queues.values()))
-    time.sleep(migrate_limits.STATISTICS_AGE_S if needs_statistics else TRANSIT_S)
+    first, _ = holdings(pair, queues)
+    if first.unseen or (first.held and not is_thorough):
+        return first
+    time.sleep(TRANSIT_S)
+    counted = _counted(pair, queues)
+    verdict = proof.examine(pair.rabbit, counted) if pair.is_forward else proof.Verdict({}, [])
     queues = pair.source.queues()
-    return holdings(pair, queues) or [f"queue {named(key)} holds dead letters or unacknowledged messages"
-                                      for key, queue in lasting_queues(queues).items()
-                                      if queue.get("messages_dlx") or (needs_statistics and length_of(queue))]
+    second, found = holdings(pair, queues)
+    withheld = {key: total for key, total in verdict.withheld.items() if not found.get(key)}
+    withheld |= {key: queue["messages_dlx"] for key, queue in queues.items() if not pair.is_forward and queue.get("messages_dlx")}
+    return Remainder([*second.held, *(f"queue {named(key)} holds {total} delayed, unacknowledged or dead-lettered messages"
+                                      for key, total in withheld.items())],
+                     [*second.unseen, *verdict.unseen, *(f"queue {named(key)} is new" for key in _counted(pair, queues).keys() - counted)],
+                     withheld.keys() & lasting_queues(queues).keys())

@@ -4,6 +4,7 @@ A shovel that fails does not reconnect by itself. It gets a successor once all n
 places, because a quorum queue keeps the messages of a dead node's consumer, and would deliver later ones first."""
 
 import collections
+import math
 import time
 import typing
 
@@ -17,6 +18,7 @@ from .shovels import MOVE
 
 QUEUES_AT_ONCE = 32     # Each has a connection to RabbitMQ.
 ATTEMPTS = 5            # of a queue's shovel that move nothing
+ROUNDS = 20             # in which no shovel fails. More are needed only if something keeps publishing.
 STATUS_AGE_S = 2.0      # after which a shovel's status shows what it has done
 
 
@@ -29,7 +31,7 @@ def unrecovered(pair: Pair, keys: typing.Collection[Key]) -> list[str]:
 
     Until a restarted queue has a leader, it answers counts from an older state, and a new consumer overtakes those messages. Only
     a leader reports statistics."""
-    if pair.rabbit.api.get("/api/overview").get("disable_stats"):
+    if not pair.rabbit.has_statistics:
         return []
     return [f"queue {named(key)} is starting" for key, queue in pair.rabbit.queues().items()
             if key in keys and queue.get("type") == "quorum" and queue.get("messages") is None]
@@ -43,7 +45,7 @@ class Mover:
         self.left: dict[Key, int] = {}          # of the queues that this round has yet to empty
         self.started: dict[Key, float] = {}     # when each running shovel was created
         self.backlogs: dict[Key, int] = {}      # at the beginning of the round
-        self.counted_at = 0.0
+        self.counted_at, self.rounds, self.fewest = 0.0, 0, math.inf
         self.attempts: collections.Counter[tuple[Key, int]] = collections.Counter()
         self.reasons: dict[Key, str] = {}
 
@@ -74,6 +76,9 @@ class Mover:
             pair.wait(self._turn)
 
     def _count_attempts(self) -> None:
+        self.rounds += not self.reasons
+        if self.rounds > ROUNDS:
+            raise Stopped(f"something keeps publishing to queue {named(min(self.left))} in {self.source.title}; stop it")
         for key, count in self.left.items():
             self.attempts[key, count] += key in self.reasons
             if self.attempts[key, count] >= ATTEMPTS:
@@ -98,6 +103,9 @@ class Mover:
         shovels.start(pair, MOVE, {key: {**shovels.definition(pair, self.source, key), "reconnect-delay": 0} for key in new})
         self.started.update(dict.fromkeys(new, time.monotonic()))
         total = sum(max(count, 0) for count in self.left.values())
+        if total < self.fewest:
+            self.fewest = total
+            pair.watchdog.feed()
         return ["; ".join([f"{total} messages in {len(self.left)} queues are left", *troubles[:1]]), *troubles[1:]] if self.left else []
 
     def _recount(self, statuses: dict[str, Item]) -> None:

@@ -13,6 +13,7 @@ from ..migrate.migrate_brokers import OWN_NAME, Broker, Item, Key, Rabbit, is_st
 from ..migrate.migrate_findings import NAMES_SHOWN
 from ..topology.definitions import ALL_PERMISSIONS
 from .journal import Journal, Stopped
+from .watchdog import Watchdog
 
 POLL_S = 0.1
 DOWN = -1   # in place of the count of a queue that is unavailable
@@ -54,8 +55,13 @@ def streams_among(queues: dict[Key, Item]) -> list[Key]:
 
 
 def clients_of(broker: Broker) -> list[Item]:
-    """Returns the clients at this moment. RabbitMQ's usual listing is seconds old."""
-    return [one for one in broker.listing("/api/connections?disable_stats=true") if one.get("user") != OWN_NAME]
+    """Returns the clients that the broker lists at this moment."""
+    return [one for one in broker.current_connections()[0] if one.get("user") != OWN_NAME]
+
+
+def about_unlisted(broker: Broker, count: int) -> list[str]:
+    return [f"{broker.title} counts {count} connections that it does not list; enable its statistics, or stop the clients of other "
+            "authentication backends"] if count else []
 
 
 class Pair:
@@ -74,6 +80,7 @@ class Pair:
         self.is_forward: bool = not state["is_back"]
         self.source, self.target = (self.rabbit, self.warren) if self.is_forward else (self.warren, self.rabbit)
         self.progress = Progress("cutover", call.quiet or call.formatter in FOR_MACHINES)
+        self.watchdog = Watchdog(state["max_pause_s"])
 
     def create_users(self, administrator: Rabbit | None, needs_rabbitmq: bool) -> None:
         """`administrator` is the operator's login to RabbitMQ, if this command has one."""
@@ -101,11 +108,12 @@ class Pair:
                           "the switch does not change")
 
     def wait(self, pending: typing.Callable[[], list[str]]) -> None:
-        """Waits until `pending` describes nothing any more. Raises Stopped if its result has not changed within --timeout."""
-        last: list[str] = []
+        """Waits until `pending` describes nothing any more. Raises Stopped if it has had no new result within --timeout."""
+        seen: set[int] = set()
         while waiting := pending():
-            if waiting != last:
-                last, deadline = waiting, time.monotonic() + self.call.timeout
+            if hash(tuple(waiting)) not in seen:
+                seen.add(hash(tuple(waiting)))
+                deadline = time.monotonic() + self.call.timeout
             if time.monotonic() >= deadline:
                 raise Stopped("\n".join([*waiting[:NAMES_SHOWN], f"Nothing has changed for {self.call.timeout:g} s."]), TEMPORARY)
             self.progress.show(waiting[0])

@@ -1,5 +1,6 @@
 """The steps of a cut-over and of its abort. The journal names the next one, and each is safe to repeat."""
 
+import contextlib
 import time
 import typing
 
@@ -15,6 +16,7 @@ from .switch import Switch
 
 STEPS = PREPARE, CLOSE, COPY, MOVE, SWITCH, DRAIN, DONE = "prepare", "close", "copy", "move", "switch", "drain", "done"
 ABORT_STEPS = GATHER, RETURN, REOPEN, ABORTED = "gather", "return", "reopen", "aborted"
+UNDOABLE = CLOSE, COPY, MOVE    # The clients are paused, and have not used the target.
 BACKLOG, ARRIVED = "backlog", "arrived"     # the journal's lists of each queue's messages before and after the move
 RETRY_S = 30.0      # for which a step is repeated while a broker is unavailable
 RECOUNT_S = 2.0     # for the target's counts to include the last confirms
@@ -42,12 +44,15 @@ def lengths_of_drain(state: Item) -> dict[str, int]:
 
 
 class Cutover:
-    """Runs the steps. `remainder` describes what the source still holds after the last one."""
+    """Runs the steps. After the last one, `remainder` describes why the source is still needed.
+
+    That includes `unseen`, which the source has not shown, unless the operator accepts it."""
 
     def __init__(self, pair: Pair, announce: typing.Callable[[str], None]) -> None:
         self.pair, self.journal, self.state, self.announce = pair, pair.journal, pair.journal.state, announce
         self.switch = Switch(pair.call, self.state["switch"])
         self.remainder: list[str] = []
+        self.unseen: list[str] = []
 
     def run(self) -> None:
         """Continues until the cut-over is done or aborted, or only scheduled messages are left."""
@@ -64,7 +69,9 @@ class Cutover:
         while self.state["step"] in table and not self.remainder:
             step, text = table[self.state["step"]]
             self.announce(f"{self.state['step']}: {text}")
-            self._repeat(step)
+            is_watched = self.state["step"] in (*UNDOABLE, *ABORT_STEPS) and self.state.get("is_paused")
+            with self.pair.watchdog.armed() if is_watched else contextlib.nullcontext():
+                self._repeat(step)
 
     def _repeat(self, step: typing.Callable[[], str]) -> None:
         """The clients may be waiting, so a short outage of a broker must not end the command."""
@@ -118,7 +125,7 @@ class Cutover:
             migrate_limits.lift_default_limits(pair.rabbit, migrate_limits.current_queues(pair.rabbit).values())
         streams.copy(pair, streams_among(queues))
         drain.note_unread(pair)
-        self.journal.record(overtakes=plan.pause_s > self.state["max_pause_s"], closed_at=time.time(),
+        self.journal.record(overtakes=plan.pause_s > self.state["max_pause_s"], closed_at=time.time(), is_paused=True,
                             idle_servers=self.switch.idle_servers(pair.source))
         return CLOSE
 
@@ -170,11 +177,14 @@ class Cutover:
     def move(self) -> str:
         """The source must have had no client before and after the count that finds it empty."""
         pair, expected = self.pair, self._counts(BACKLOG)
+        fence.isolate(pair)
+        mover = Mover(pair, pair.source)
         while not self.state["overtakes"]:
             shovels.stop(pair, shovels.MOVE)
             fence.close(pair)
             backlog = drain.survey(pair)
-            Mover(pair, pair.source).empty(backlog.moved, {key: expected.get(key, 0) for key in backlog.fed})
+            pair.wait(lambda: fence.evict(pair) + held if (held := fence.consumers_of(pair, backlog.moved)) else [])
+            mover.empty(backlog.moved, {key: expected.get(key, 0) for key in backlog.fed})
             if not fence.evict(pair):
                 self._verify_arrivals(expected)
                 break
@@ -202,9 +212,11 @@ class Cutover:
     def lead_to_target(self) -> str:
         pair = self.pair
         shovels.stop(pair, shovels.MOVE)
+        if not pair.is_forward:
+            fence.restore_limits(pair)
         self.switch.lead_to(pair.target, pair.call.timeout)
         self._widen(self.journal.all_vhosts())
-        self.journal.record(opened_at=time.time(), draining=None)
+        self.journal.record(opened_at=time.time(), is_paused=False, draining=None)
         return DRAIN
 
     def drain(self) -> str:
@@ -217,7 +229,9 @@ class Cutover:
         shovels.stop(pair, shovels.DRAIN, but=draining)
         Mover(pair, pair.source).empty(backlog.moved - draining)
         streams.copy(pair, streams_among(pair.source.queues()))
-        self.remainder = drain.remainder(pair)
+        held, self.unseen, withheld = drain.remainder(pair)
+        shovels.start(pair, shovels.DRAIN, {key: shovels.definition(pair, pair.source, key) for key in withheld - draining})
+        self.remainder = [*([] if "unverified" in pair.call.option("accept", []) else self.unseen), *held]
         self.journal.record(other_vhosts=fence.other_vhosts(pair))
         return DRAIN if self.remainder else DONE
 
@@ -228,6 +242,7 @@ class Cutover:
         pair = self.pair
         self._stop_shovels()
         fence.unseal(pair.target)
+        fence.silence_target(pair)
         if self.state["overtakes"]:
             self._open_source()
         else:
@@ -247,6 +262,7 @@ class Cutover:
         pair = self.pair
         self._stop_shovels()
         self._open_source()
+        fence.silence_target(pair)
         if pair.is_forward:
             streams.discard_copies(pair)
         return ABORTED
@@ -258,8 +274,11 @@ class Cutover:
 
     def _open_source(self) -> None:
         if self.state.get("closed_at"):
-            fence.reopen(self.pair)
-            self.switch.enable(self.pair.source, self.state["idle_servers"])
+            try:
+                fence.reopen(self.pair)
+            finally:    # If the command reaches RabbitMQ through HAProxy after all, the next attempt succeeds.
+                self.switch.enable(self.pair.source, self.state["idle_servers"])
+            self.journal.record(is_paused=False)
 
     # --- the end of both ---
 

@@ -3,6 +3,7 @@
 import csv
 import fnmatch
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -73,7 +74,8 @@ class Haproxy:
         try:
             with socket.create_connection((parts.hostname, port), API_TIMEOUT_S) as probe:
                 time.sleep(ACCEPT_S)
-                return " src={}:{} ".format(*probe.getsockname()) in self.ask("show sess")
+                host, own_port = probe.getsockname()[:2]    # A socket for both protocols shows an IPv4 address as a mapped one.
+                return bool(re.search(rf" src=\[?(::ffff:)?{re.escape(host)}\]?:{own_port} ", self.ask("show sess")))
         except OSError:
             return False
 

@@ -1,6 +1,8 @@
 """The two brokers of a migration, as their management APIs and AMQP ports show them."""
 
 import contextlib
+import copy
+import functools
 import os
 import pathlib
 import ssl
@@ -21,6 +23,7 @@ LINK_PREFIX = f"{OWN_NAME}."    # of the objects that a migration creates in the
 MQTT_QUEUES = "mqtt-subscription-"
 SERVER_NAME = "server_name_indication"  # a parameter of an AMQP URL
 PROBE_S = 5.0   # for RabbitMQ to accept a connection. At its limit, version 3.10 lets new connections wait.
+PLUGIN_USERS = ("none", "rmq-internal")     # of the connections that plugins open inside RabbitMQ
 NOT_FOUND, NOT_ALLOWED = 404, 530   # AMQP reply codes
 QUEUE_COLUMNS = ("name,vhost,type,state,exclusive,auto_delete,arguments,effective_policy_definition,messages,messages_dlx,"
                  "message_bytes,consumers,committed_offset,next_offset,policy,operator_policy,rabbitmq_defaults,"
@@ -85,6 +88,12 @@ class Broker:
     def __init__(self, title: str, api: Api, vhosts: list[str] | None) -> None:
         self.title, self.api, self.vhosts = title, api, vhosts
 
+    def whole(self) -> "Broker":
+        """Returns the same broker with all its vhosts."""
+        other = copy.copy(self)
+        other.vhosts = None
+        return other
+
     def covers(self, vhost: str | None) -> bool:
         return vhost not in (None, OWN_NAME) and (self.vhosts is None or vhost in self.vhosts)
 
@@ -123,6 +132,10 @@ class Broker:
 
     def connections(self) -> list[Item]:
         return self.listing("/api/connections?columns=name,vhost,user,protocol,peer_host,client_properties")
+
+    def current_connections(self) -> tuple[list[Item], int]:
+        """Returns the connections at this moment, and how many more the broker has, in any vhost, without listing them."""
+        return self.listing("/api/connections?disable_stats=true"), 0
 
     def clients(self) -> list[Item]:
         return [connection for connection in self.connections() if connection.get("user") != OWN_NAME]
@@ -167,10 +180,56 @@ class Rabbit(Broker):
         self.addresses, self.stream_port = addresses, stream_port
         self.policies_seen: tuple[typing.Any, float] = None, 0.0    # its policies, and since when they are known to be unchanged
 
+    @functools.cached_property
+    def has_statistics(self) -> bool:
+        return not self.api.get("/api/overview").get("disable_stats")
+
+    def queues(self) -> dict[Key, Item]:
+        """Without statistics, `messages` comes from totals()."""
+        queues = super().queues()
+        for key, total in () if self.has_statistics else self.totals().items():
+            if key in queues:
+                queues[key]["messages"] = total.get("messages")
+        return queues
+
+    def totals(self) -> dict[Key, Item]:
+        """Asks each queue for its `messages` in any state, which needs no statistics. A classic queue counts them at this moment."""
+        return {key_of(one): one for one in self.listing(
+            "/api/queues?disable_stats=true&enable_queue_totals=true&columns=name,vhost,state,leader,messages")}
+
+    def definitions(self) -> Item:
+        """The listing of exchanges completes the export, from which newer releases omit the internal ones."""
+        document = super().definitions()
+        exported = set(map(key_of, document["exchanges"]))
+        document["exchanges"] += [one for one in self.api.get("/api/exchanges?disable_stats=true&columns=name,vhost,type,durable,"
+                                                              "auto_delete,internal,arguments")
+                                  if key_of(one) not in exported and one["name"] and not one["name"].startswith("amq.") and
+                                  not is_link_object(one)]
+        return document
+
     def connections(self) -> list[Item]:
-        """The usual listing lacks a new connection for seconds. The one without statistics is current, but has fewer details."""
-        current = self.listing("/api/connections?disable_stats=true")
-        return list({one["name"]: one for one in (*current, *super().connections())}.values())
+        """The usual listing lacks a new connection for seconds, but has more details."""
+        return list({one["name"]: one for one in (*self.current_connections()[0], *super().connections())}.values())
+
+    def current_connections(self) -> tuple[list[Item], int]:
+        """From version 4.3 on, only the listing for one user is current. It asks for further users until they explain the count."""
+        def count() -> int:
+            return int(self.api.get("/api/overview?disable_stats=true")["object_totals"]["connections"])
+
+        def users() -> typing.Iterator[str]:
+            yield from {OWN_NAME, *(one["user"] for one in listed if one.get("user"))}
+            yield from (*(user["name"] for user in self.api.get("/api/users?columns=name")), *PLUGIN_USERS)
+
+        listed, total = self.api.get("/api/connections?disable_stats=true"), count()
+        tracked: dict[str, list[Item]] = {}
+        for user in users():
+            if sum(map(len, tracked.values())) >= total and all(one.get("user") in tracked for one in listed):
+                break
+            if user not in tracked:
+                tracked[user] = self.api.find(path_of("connections", "username", user)) or []
+        found = [one for connections in tracked.values() for one in connections]
+        return (list({one["name"]: one for one in (*found, *listed) if self.covers(one.get("vhost"))}.values()),
+                max(min(total, count()) - len(found), 0))
 
     def outage(self) -> Outage | None:
         nodes = self.api.get("/api/nodes?columns=name,running,partitions")

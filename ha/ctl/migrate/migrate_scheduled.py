@@ -25,6 +25,11 @@ def unread_with_dead_letters(broker: Broker, queues: dict[Key, Item]) -> set[Key
     return found
 
 
+def without_consumers(broker: Broker, keys: set[Key]) -> set[Key]:
+    """Asks the queues themselves, because RabbitMQ's statistics can be old or absent. It needs permissions in their vhosts."""
+    return keys - {key for key, (_, consumers) in broker.count(keys).items() if consumers} if isinstance(broker, Rabbit) else keys
+
+
 def delay_queues(broker: Broker, unread: dict[Key, Item], counts: dict[Key, int]) -> dict[Key, float]:
     """Returns those of the `unread` queues that have a TTL, or whose first message has one, with that TTL in milliseconds."""
     ttls = {key: limit_of(queue, "message-ttl") for key, queue in unread.items()}

@@ -1,6 +1,7 @@
 """Reads the chunks of a stream with the stream protocol. No other protocol shows their timestamps and the stored offsets."""
 
 import contextlib
+import io
 import socket
 import struct
 import typing
@@ -8,7 +9,7 @@ import urllib.parse
 import zlib
 
 from ..cli.outcome import Failure
-from .migrate_brokers import Key, Rabbit, named
+from .migrate_brokers import PROBE_S, Key, Rabbit, named
 
 SUBSCRIBE, DELIVER, STORE_OFFSET, QUERY_OFFSET, UNSUBSCRIBE, METADATA, METADATA_UPDATE = 7, 8, 10, 11, 12, 15, 16
 PEER_PROPERTIES, SASL_HANDSHAKE, SASL_AUTHENTICATE, TUNE, OPEN, CLOSE = 17, 18, 19, 20, 21, 22
@@ -98,6 +99,14 @@ def _text(text: str) -> bytes:
     return struct.pack(">h", len(text.encode())) + text.encode()
 
 
+def _read_number(source: io.BytesIO, form: str) -> int:
+    return int(struct.unpack(form, source.read(struct.calcsize(form)))[0])
+
+
+def _read_text(source: io.BytesIO) -> str:
+    return source.read(_read_number(source, ">H")).decode()
+
+
 class StreamRefused(Exception):
     def __init__(self, code: int) -> None:
         super().__init__(REFUSALS.get(code, f"response code {code}"))
@@ -111,9 +120,11 @@ class Reader:
         self.rabbit, self.key = rabbit, key
         self.resources = contextlib.ExitStack()
 
-    def connect(self, host: str, port: int) -> None:
+    def connect(self, host: str, port: int, timeout: float | None = None) -> None:
+        """`timeout` is for the TCP connection."""
         self.resources.close()
-        self.socket = self.resources.enter_context(socket.create_connection((host, port), self.rabbit.api.timeout))
+        self.socket = self.resources.enter_context(socket.create_connection((host, port), timeout or self.rabbit.api.timeout))
+        self.socket.settimeout(self.rabbit.api.timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         tls = self.rabbit.tls()
         if tls:
@@ -125,7 +136,21 @@ class Reader:
         self._request(SASL_AUTHENTICATE, _text("PLAIN") + struct.pack(">i", len(login)) + login)
         self._await(TUNE)
         self._send(TUNE, struct.pack(">II", 0, 0))
-        self._request(OPEN, _text(self.key[0]))
+        reply = io.BytesIO(self._request(OPEN, _text(self.key[0])))
+        properties = dict((_read_text(reply), _read_text(reply)) for _ in range(_read_number(reply, ">i")))
+        self.advertised = properties.get("advertised_host"), properties.get("advertised_port")
+
+    def connect_to_leader(self, addresses: list[tuple[str, int]]) -> None:
+        """Another replica can lag, and would deliver a part as if it were the whole. The leader's own address is tried last."""
+        self.connect(*addresses[0])
+        host, port = self._leader()
+        for address in (*addresses[1:], (host, port)):
+            if self.advertised == (host, str(port)):
+                return
+            with contextlib.suppress(OSError):
+                self.connect(*address, timeout=PROBE_S)
+        if self.advertised != (host, str(port)):
+            raise ConnectionError(f"its leader is at {host}:{port}, which this machine cannot reach; add that node with --amqp-url")
 
     def chunks(self, offset: int | None, limit: int) -> typing.Iterator[Chunk]:
         """Yields up to `limit` chunks from the one that has `offset`, or from the first. Read them to the end.
@@ -134,13 +159,7 @@ class Reader:
         start = (struct.pack(">H", FROM_LAST if offset == LAST else FROM_FIRST) if offset in (None, LAST)
                  else struct.pack(">HQ", FROM_OFFSET, offset))
         subscription = b"\0" + _text(self.key[1]) + start + struct.pack(">Hi", limit, 1) + _text("chunk_selector") + _text("all")
-        try:
-            self._request(SUBSCRIBE, subscription)
-        except StreamRefused as refused:
-            if refused.code != NOT_AVAILABLE:
-                raise
-            self._move_to_replica()
-            self._request(SUBSCRIBE, subscription)
+        self._request(SUBSCRIBE, subscription)
         self._send(QUERY_OFFSET, struct.pack(">I", 0) + _text("end") + _text(self.key[1]))
         while (frame := self._await(DELIVER, QUERY_OFFSET | RESPONSE))[0] == DELIVER:
             yield parse_chunk(frame[1][1:])
@@ -155,23 +174,27 @@ class Reader:
         code, offset = struct.unpack_from(">HQ", self._await(QUERY_OFFSET | RESPONSE)[1], 4)
         return offset if code == OK else None
 
-    def _move_to_replica(self) -> None:
-        """Only a node that has the stream serves it. The metadata begins with a list of such nodes."""
+    def _leader(self) -> tuple[str, int]:
+        """The metadata has a list of nodes, and then the stream with the number of its leader."""
         self._send(METADATA, struct.pack(">Ii", 0, 1) + _text(self.key[1]))
-        reply = self._await(METADATA | RESPONSE)[1]
-        if not struct.unpack_from(">i", reply, 4)[0]:
-            raise StreamRefused(NOT_AVAILABLE)
-        host, port = struct.unpack_from(f">{struct.unpack_from('>H', reply, 10)[0]}sI", reply, 12)
-        self.connect(host.decode(), port)
+        reply = io.BytesIO(self._await(METADATA | RESPONSE)[1][4:])
+        nodes = {_read_number(reply, ">H"): (_read_text(reply), _read_number(reply, ">I")) for _ in range(_read_number(reply, ">i"))}
+        _, _, code, leader = _read_number(reply, ">i"), _read_text(reply), _read_number(reply, ">H"), _read_number(reply, ">H")
+        if code != OK or leader not in nodes:
+            raise StreamRefused(NOT_AVAILABLE if code == OK else code)
+        return nodes[leader]
 
     def _send(self, key: int, fields: bytes) -> None:
         self.socket.sendall(struct.pack(">IHH", 4 + len(fields), key, 1) + fields)
 
-    def _request(self, key: int, fields: bytes) -> None:
+    def _request(self, key: int, fields: bytes) -> bytes:
+        """Returns what follows the code in the reply."""
         self._send(key, struct.pack(">I", 0) + fields)
-        code = struct.unpack_from(">H", self._await(key | RESPONSE)[1], 4)[0]
+        reply = self._await(key | RESPONSE)[1]
+        code = struct.unpack_from(">H", reply, 4)[0]
         if code != OK:
             raise StreamRefused(code)
+        return reply[6:]
 
     def _await(self, *keys: int) -> tuple[int, bytes]:
         while True:
@@ -197,11 +220,11 @@ def reading(rabbit: Rabbit, key: Key) -> typing.Iterator[Reader]:
     if not rabbit.stream_port:
         raise Failure(f"stream {named(key)} can only be copied with the stream protocol; run rabbitmq-plugins enable rabbitmq_stream on "
                       "RabbitMQ, which needs no restart")
-    reader, host = Reader(rabbit, key), urllib.parse.urlsplit(rabbit.addresses[0]).hostname or ""
+    reader, hosts = Reader(rabbit, key), list(dict.fromkeys(urllib.parse.urlsplit(one).hostname or "" for one in rabbit.addresses))
     try:
-        reader.connect(host, rabbit.stream_port)
+        reader.connect_to_leader([(host, rabbit.stream_port) for host in hosts])
         yield reader
     except (OSError, ValueError, struct.error, StreamRefused) as error:
-        raise Failure(f"cannot read stream {named(key)} from RabbitMQ at {host}:{rabbit.stream_port}: {error}") from error
+        raise Failure(f"cannot read stream {named(key)} from RabbitMQ at {hosts[0]}:{rabbit.stream_port}: {error}") from error
     finally:
         reader.resources.close()

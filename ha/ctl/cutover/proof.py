@@ -1,0 +1,81 @@
+"""Shows that RabbitMQ holds nothing, from figures that do not depend on each other. What it does not report is never zero.
+
+| Claim | First source | Second source |
+| A queue is empty | queue.declare | its total, which includes unacknowledged, delayed and dead-lettered messages |
+| No client is left | the connections of each user | the count of all connections, and the consumers of each queue |
+| A stream is copied | the chunks that its leader delivers | the length that its leader reports |"""
+
+import time
+import typing
+
+from ..migrate.migrate_brokers import Item, Key, Rabbit, is_stream, named
+from ..migrate.migrate_findings import Finding, risk
+from ..migrate.migrate_limits import STATISTICS_AGE_S
+from ..migrate.migrate_stream_client import LAST, reading
+from ..migrate.migrate_streams import ROUND_CHUNKS
+
+NEWEST_TESTED = (4, 3, 6)
+REPORT_S = 6.0      # The leader of a quorum queue or a stream reports its total every 5 seconds. Until then, RabbitMQ shows 0.
+POLL_S = 0.5
+
+
+class Verdict(typing.NamedTuple):
+    withheld: dict[Key, int]    # the totals of the queues that are not empty
+    unseen: list[str]           # what RabbitMQ has not shown
+
+
+def risks(version: str, has_statistics: bool) -> list[Finding]:
+    """Names what makes the checks before the pause unreliable."""
+    numbers = version.partition("+")[0].partition("-")[0].split(".")
+    is_tested = all(map(str.isdigit, numbers)) and tuple(map(int, numbers)) <= NEWEST_TESTED
+    return [*risk("version", f"the newest tested release is {'.'.join(map(str, NEWEST_TESTED))}, and another can hold messages that the "
+                             "command does not see; rehearse the cut-over, and keep RabbitMQ's data afterwards",
+                  [] if is_tested else [f"RabbitMQ {version}"]),
+            *risk("statistics", "RabbitMQ keeps no statistics; enable them, or check yourself what the command cannot see",
+                  [] if has_statistics else ["authentication backends", "the protocols of clients", "AMQP consumers of streams",
+                                             "clients that poll a queue with a TTL", "the size of the backlog"])]
+
+
+def examine(rabbit: Rabbit, queues: dict[Key, Item]) -> Verdict:
+    """Asks the second sources about `queues`. It takes several seconds, unless all of them are classic queues."""
+    before, began = rabbit.totals(), time.monotonic()
+    lengths = {key: _length(rabbit, key) for key, queue in queues.items() if is_stream(queue)}
+    if any(queue.get("type") != "classic" for queue in queues.values()):
+        time.sleep(max(began + REPORT_S - time.monotonic(), 0))
+    while True:
+        after = rabbit.totals()
+        for key, (total, _) in rabbit.count(lengths).items():   # That listing has no total of a stream.
+            after[key] = {**after.get(key, {}), "messages": total}
+        verdict = judge(queues, before, after, lengths)
+        if not any(verdict) or time.monotonic() - began > STATISTICS_AGE_S:
+            return verdict
+        time.sleep(POLL_S)
+
+
+def judge(keys: typing.Iterable[Key], before: dict[Key, Item], after: dict[Key, Item], lengths: dict[Key, int]) -> Verdict:
+    """`before` and `after` are totals that lie REPORT_S apart. `lengths` has the offsets that each stream has delivered."""
+    verdict = Verdict({}, [])
+    for key in sorted(keys):
+        report, kind = after.get(key, {}), "stream" if key in lengths else "queue"
+        total = report.get("messages")
+        if not isinstance(total, int) or report.get("state") in ("down", "minority", "crashed", "stopped"):
+            verdict.unseen.append(f"RabbitMQ does not report the total of {kind} {named(key)}")
+        elif key not in before or before[key].get("leader") != report.get("leader"):
+            verdict.unseen.append(f"{kind} {named(key)} has a new leader, which may not have reported its total yet")
+        elif key in lengths and total != lengths[key]:
+            verdict.unseen.append(f"stream {named(key)} delivers {lengths[key]} entries, but its leader reports {total}")
+        elif key not in lengths and total:
+            verdict.withheld[key] = total
+    return verdict
+
+
+def _length(rabbit: Rabbit, key: Key) -> int:
+    """Returns the offsets that a stream delivers. A chunk of tracking records has one, and any number of those can follow LAST."""
+    with reading(rabbit, key) as reader:
+        first = list(reader.chunks(None, 1))
+        if not first:
+            return 0
+        last = (list(reader.chunks(LAST, 1)) or first)[0]
+        while later := [chunk for chunk in reader.chunks(last.offset, ROUND_CHUNKS) if chunk.offset > last.offset]:
+            last = later[-1]
+    return last.offset + max(last.messages, 1) - first[0].offset

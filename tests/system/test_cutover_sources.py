@@ -1,0 +1,179 @@
+"""One cut-over from each setup of RabbitMQ: it leaves nothing behind, and a failure does not leave the clients paused."""
+
+import contextlib
+import json
+import signal
+import time
+from unittest import mock
+
+import pytest
+
+import kit
+from cutover_kit import read_on, site
+from migrate_kit import QUORUM, STREAM, ready, send
+
+from ctl.cli.outcome import TEMPORARY
+from ctl.cutover import proof, watchdog
+from ctl.cutover.switch import Haproxy
+from ctl.migrate.migrate_brokers import Rabbit
+
+Q = ("/", "q")
+STATISTICS = {"on": {}, "off": {"management.disable_stats": "true"}, "uncollected": {"management_agent.disable_metrics_collector": "true"}}
+IN_CI = ("3.10", "off", 1)
+# With three nodes, the replicas on the node that the command uses lag.
+SETUPS = [(version, statistics, nodes) for version in ("3.10", "4.2", "4.3")
+          for statistics, nodes in (("on", 1), ("off", 1), ("on", 3), ("uncollected", 3))]
+BODIES, HELD, SMALL_QUEUES, CONNECTIONS, RETRY_S = kit.numbered(30), 10, 12, 6, 40
+WORK = {"classic": {}, "quorum": QUORUM, "expiring": {"x-message-ttl": 86_400_000, "x-dead-letter-exchange": "failed"}}
+REPLICAS = """
+    {ok, Stream} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"log">>)),
+    {ok, Pid} = rabbit_stream_coordinator:local_pid(maps:get(name, amqqueue:get_type_state(Stream))),
+    [sys:ACTION(Replica) || Replica <- [Pid, '%2F_quorum']]."""
+
+
+@pytest.mark.parametrize("before, after, lengths, withheld, unseen", [
+    ({}, {"messages": 0}, {}, 0, 0),
+    ({}, {"messages": 5}, {}, 5, 0),
+    ({}, {}, {}, 0, 1),
+    ({}, None, {}, 0, 1),
+    (None, {"messages": 0}, {}, 0, 1),
+    ({}, {"messages": 0, "state": "minority"}, {}, 0, 1),
+    ({"leader": "a"}, {"messages": 0, "leader": "b"}, {}, 0, 1),
+    ({}, {"messages": 7}, {Q: 7}, 0, 0),
+    ({}, {"messages": 9}, {Q: 7}, 0, 1),
+    ({}, {"messages": 0}, {Q: 7}, 0, 1)])
+def test_unknown_is_not_zero(before, after, lengths, withheld, unseen):
+    """A total proves something only if it is present, comes from a lasting leader, and agrees with what was read"""
+    verdict = proof.judge([Q], *({} if report is None else {Q: report} for report in (before, after)), lengths)
+    assert (verdict.withheld.get(Q, 0), len(verdict.unseen)) == (withheld, unseen)
+
+
+def test_untested_sources():
+    """A release that is newer than the tested ones is a risk, and so are missing statistics"""
+    versions = {"3.10.8": [], "4.3.6+1.gabc": [], "4.3.10": ["version"], "4.4.0-rc.1": ["version"], "tanzu": ["version"]}
+    assert {version: [one.kind for one in proof.risks(version, True)] for version in versions} == versions
+    assert [one.kind for one in proof.risks("4.2.5", False)] == ["statistics"]
+
+
+def test_unlisted_connections():
+    """A connection that the listing lacks is found through its user, and one of an unknown user is still counted"""
+    worker = {"name": "c", "vhost": "/", "user": "app"}
+    replies = {"/api/overview": {"object_totals": {"connections": 2}}, "/api/users": [{"name": "idle"}, {"name": "app"}],
+               "/api/connections/username/app": [worker]}
+    api = mock.Mock()
+    api.get = api.find = lambda path: replies.get(path.partition("?")[0], [])
+    assert Rabbit(api, None, [], None).current_connections() == ([worker], 1)
+
+
+@pytest.mark.parametrize("shown, carries", [("127.0.0.1:5", True), ("::ffff:127.0.0.1:5", True), ("127.0.0.1:55", False)])
+def test_own_connection_in_haproxy(shown, carries):
+    """HAProxy shows the command's own connection in the form of its listener's protocol"""
+    with mock.patch("socket.create_connection") as connect, mock.patch.object(Haproxy, "ask", return_value=f"0x1: src={shown} fe=a"):
+        connect.return_value.__enter__.return_value.getsockname.return_value = "127.0.0.1", 5
+        assert Haproxy("unused").carries("http://127.0.0.1:1") == carries
+
+
+def test_deadline():
+    """The deadline of a pause ends a wait that has none of its own"""
+    dog = watchdog.Watchdog(0)
+    dog.limit_s = 0.05
+    with pytest.raises(watchdog.Interrupted, match="no progress"), dog.armed():
+        time.sleep(kit.PATIENCE)
+
+
+def fill(both, has_retries):
+    """The last node leads the queues."""
+    side, api = both.rabbits[-1], both.rabbit.api
+    api.put("/api/exchanges/%2F/failed", {"type": "fanout", "durable": True, "internal": True})
+    for name in ("parked", "events"):
+        side.fill(name, [])
+    api.post("/api/bindings/%2F/e/failed/q/parked", {})
+    api.post("/api/bindings/%2F/e/amq.rabbitmq.event/q/events", {"routing_key": "connection.*"})
+    for name, arguments in {**WORK, "log": STREAM, "blank": STREAM}.items():
+        side.fill(name, [] if name == "blank" else BODIES[:HELD], {**arguments, "x-queue-leader-locator": "client-local"} if
+                  "x-queue-type" in arguments else arguments)
+    for number in range(SMALL_QUEUES):
+        side.fill(f"small{number}", [b"small"])
+    if has_retries:
+        side.fill("retries", [], {**QUORUM, "x-delayed-retry-type": "all", "x-delayed-retry-min": RETRY_S * 1000})
+    read_on(side, "log", "reader", 5)
+    api.put("/api/vhost-limits/%2F/max-connections", {"value": CONNECTIONS})
+
+
+def a_failure_reopens_rabbitmq(both, words):
+    """Warren refuses one queue's message, and the command is told to exit once the others have moved."""
+    both.warren.api.put("/api/operator-policies/%2F/full", {"pattern": "^small0$", "definition": {"max-length": 0}})
+    with both.spawn(*words, "--accept", "limits") as tool:
+        try:
+            lines = [next(tool.stdout)]
+            while not lines[-1].startswith("move:"):
+                lines.append(next(tool.stdout, None) or pytest.fail("".join(lines)))
+            kit.wait_for("a queue has moved", lambda: ready(both.warren, "classic"))
+            assert both.is_paused()
+        finally:
+            tool.send_signal(signal.SIGTERM)
+            output = tool.stdout.read()
+    assert tool.returncode == TEMPORARY and "the clients use RabbitMQ again" in output, output
+    assert both.product() == "RabbitMQ" and not both.is_paused()
+    both.assert_no_migration()
+    both.warren.api.delete("/api/operator-policies/%2F/full")
+    assert both.rabbit.api.get("/api/vhost-limits/%2F")[0]["value"] == {"max-connections": CONNECTIONS}
+    assert len(both.rabbit.api.get("/api/bindings/%2F/e/amq.rabbitmq.event/q/events")) == 1
+
+
+@contextlib.contextmanager
+def lagging_replicas(both):
+    """The replicas on the first node stand still, while the node itself runs."""
+    nodes = both.brokers.nodes[:len(both.rabbits) > 1]
+    for node in nodes:
+        node.control("eval", REPLICAS.replace("ACTION", "suspend"))
+    yield
+    for node in nodes:
+        node.control("eval", REPLICAS.replace("ACTION", "resume"))
+
+
+@pytest.mark.heavy
+@pytest.mark.limit(600)
+@pytest.mark.parametrize("version, statistics, nodes", [
+    pytest.param(*setup, marks=pytest.mark.extended if setup == IN_CI else pytest.mark.long) for setup in SETUPS])
+def test_setup(version, statistics, nodes):
+    """Everything arrives, also what a worker holds, what RabbitMQ delays, and what a replica lacks"""
+    has_retries = version == "4.3"
+    with site(version, nodes, rabbit_settings=STATISTICS[statistics], plugins=("rabbitmq_event_exchange",)) as both:
+        leader = both.rabbits[-1]
+        words = [*both.words, "--amqp-url", f"amqp://127.0.0.1:{both.rabbit.amqp_port}", "--stream-port", str(both.rabbit.stream_port),
+                 "--accept", "version"]
+        fill(both, has_retries)
+        if statistics != "on":
+            assert "risk (statistics)" in both.migrate(*words, fails=True)
+            words += ["--accept", "statistics"]
+        a_failure_reopens_rabbitmq(both, words)
+        with lagging_replicas(both), leader.connected() as worker:
+            for name in (*WORK, "log"):
+                send(leader, name, BODIES[HELD:])
+            if has_retries:
+                send(leader, "retries", BODIES)
+            worker.call(1, "basic.qos", prefetch_count=HELD)
+            for name in (*WORK, *["retries"] * has_retries):
+                worker.call(1, "basic.consume", queue=name)
+                assert all(worker.poll(kit.PATIENCE) for _ in range(HELD))
+            output = both.migrate(*words, "--formatter", "json")
+            report = json.loads(output)
+            with pytest.raises(kit.amqp.Closed):
+                worker.poll(kit.PATIENCE)
+        print(f"pause: {report['pause_seconds']} s")
+        assert report["can_stop_source"] != has_retries and not both.is_paused(), output
+        assert_arrived(both)
+        both.await_the_end()
+        if has_retries:
+            assert kit.bodies_of(both.warren.take("retries", len(BODIES))) == BODIES[HELD:] + BODIES[:HELD]
+
+
+def assert_arrived(both):
+    front, api = both.front, both.warren.api
+    for name in WORK:
+        assert kit.bodies_of(front.take(name, len(BODIES))) == BODIES, name
+    assert [ready(front, f"small{number}") for number in range(SMALL_QUEUES)] == [1] * SMALL_QUEUES and ready(front, "events")
+    assert front.read("log", len(BODIES)) == BODIES and read_on(front, "log", "reader", 1)[0].endswith(BODIES[5])
+    assert api.get("/api/exchanges/%2F/failed")["internal"] and api.get("/api/bindings/%2F/e/failed/q/parked")
+    assert api.get("/api/vhost-limits/%2F")[0]["value"] == {"max-connections": CONNECTIONS}
