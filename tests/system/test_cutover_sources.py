@@ -3,6 +3,7 @@
 import contextlib
 import json
 import signal
+import threading
 import time
 from unittest import mock
 
@@ -25,10 +26,9 @@ SETUPS = [(version, statistics, nodes) for version in ("3.10", "4.2", "4.3")
           for statistics, nodes in (("on", 1), ("off", 1), ("on", 3), ("uncollected", 3))]
 BODIES, HELD, SMALL_QUEUES, CONNECTIONS, RETRY_S = kit.numbered(30), 10, 12, 6, 40
 WORK = {"classic": {}, "quorum": QUORUM, "expiring": {"x-message-ttl": 86_400_000, "x-dead-letter-exchange": "failed"}}
-REPLICAS = """
-    {ok, Stream} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"log">>)),
-    {ok, Pid} = rabbit_stream_coordinator:local_pid(maps:get(name, amqqueue:get_type_state(Stream))),
-    [sys:ACTION(Replica) || Replica <- [Pid, '%2F_quorum']]."""
+STREAM_REPLICA = """element(2, rabbit_stream_coordinator:local_pid(maps:get(name, amqqueue:get_type_state(
+    element(2, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"log">>)))))))"""
+QUORUM_REPLICA, LAG_S = "'%2F_quorum'", 8
 
 
 @pytest.mark.parametrize("before, after, lengths, withheld, unseen", [
@@ -63,6 +63,8 @@ def test_unlisted_connections():
     api = mock.Mock()
     api.get = api.find = lambda path: replies.get(path.partition("?")[0], [])
     assert Rabbit(api, None, [], None).current_connections() == ([worker], 1)
+    replies["/api/overview"]["object_totals"]["connections"] = 0    # RabbitMQ 4 leaves out the other nodes.
+    assert Rabbit(api, None, [], None).current_connections([{"user": "app"}]) == ([worker], 0)
 
 
 @pytest.mark.parametrize("shown, carries", [("127.0.0.1:5", True), ("::ffff:127.0.0.1:5", True), ("127.0.0.1:55", False)])
@@ -123,13 +125,18 @@ def a_failure_reopens_rabbitmq(both, words):
 
 @contextlib.contextmanager
 def lagging_replicas(both):
-    """The replicas on the first node stand still, while the node itself runs."""
-    nodes = both.brokers.nodes[:len(both.rabbits) > 1]
-    for node in nodes:
-        node.control("eval", REPLICAS.replace("ACTION", "suspend"))
+    """The first node's replica of the stream stands still. That of the quorum queue continues in the pause, because RabbitMQ
+    delivers through the consumer's own node."""
+    def catch_up():
+        kit.wait_for("the pause begins", both.is_paused, 120, 0.2)
+        time.sleep(LAG_S)
+        node.control("eval", f"sys:resume({QUORUM_REPLICA}).")
+
+    node = both.brokers.nodes[0]
+    node.control("eval", f"ok = sys:suspend({STREAM_REPLICA}), ok = sys:suspend({QUORUM_REPLICA}).")
+    threading.Thread(target=catch_up, daemon=True).start()
     yield
-    for node in nodes:
-        node.control("eval", REPLICAS.replace("ACTION", "resume"))
+    node.control("eval", f"sys:resume({STREAM_REPLICA}).")
 
 
 @pytest.mark.heavy
@@ -148,7 +155,7 @@ def test_setup(version, statistics, nodes):
             assert "risk (statistics)" in both.migrate(*words, fails=True)
             words += ["--accept", "statistics"]
         a_failure_reopens_rabbitmq(both, words)
-        with lagging_replicas(both), leader.connected() as worker:
+        with lagging_replicas(both) if nodes > 1 else contextlib.nullcontext(), leader.connected() as worker:
             for name in (*WORK, "log"):
                 send(leader, name, BODIES[HELD:])
             if has_retries:

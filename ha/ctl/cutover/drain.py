@@ -86,7 +86,7 @@ def holdings(pair: Pair, queues: dict[Key, Item]) -> tuple[Remainder, dict[Key, 
     """Asks the first sources, without waiting. `queues` are the source's. Also returns their counts."""
     is_schedule_over = pair.journal.state.get("is_schedule_over")
     found = certain_counts(pair.source, [key for key, queue in _counted(pair, queues).items() if not is_stream(queue)])
-    connections, unlisted = pair.source.current_connections()
+    connections, unlisted = pair.source.current_connections(fence.saved_permissions(pair))
     unseen = [*(["a node of RabbitMQ is down or cut off"] if pair.is_forward and pair.rabbit.outage() else []),
               *about_unlisted(pair.source, unlisted), *(f"queue {named(key)} is down" for key, count in found.items() if count == DOWN)]
     return Remainder([

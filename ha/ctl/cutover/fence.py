@@ -57,7 +57,7 @@ def evict(pair: Pair) -> list[str]:
         _keep_a_copy(pair, saved)
     for one in present:
         pair.source.api.find_and_delete(path_of("permissions", one["vhost"], one["user"]))
-    connections, unlisted = pair.source.current_connections()
+    connections, unlisted = pair.source.current_connections(saved_permissions(pair))
     clients = [one for one in connections if one.get("user") != OWN_NAME]
     for client in clients:
         pair.source.api.find_and_delete(path_of("connections", client["name"]) + "?disable_stats=true")

@@ -78,7 +78,7 @@ class Mover:
     def _count_attempts(self) -> None:
         self.rounds += not self.reasons
         if self.rounds > ROUNDS:
-            raise Stopped(f"something keeps publishing to queue {named(min(self.left))} in {self.source.title}; stop it")
+            raise Stopped(f"queue {named(min(self.left))} does not become empty in {self.source.title}; stop what publishes to it")
         for key, count in self.left.items():
             self.attempts[key, count] += key in self.reasons
             if self.attempts[key, count] >= ATTEMPTS:
@@ -123,5 +123,6 @@ class Mover:
         if status.get("state") == "terminated":
             self.reasons[key] = status.get("reason") or "it has ended"
             return True
-        is_current = status.get("forwarded") or time.monotonic() - self.started[key] > STATUS_AGE_S
+        # A lagging replica withholds what the leader has assigned to the shovel, and each further shovel counts as a delivery.
+        is_current = status.get("forwarded") or time.monotonic() - self.started[key] > STATUS_AGE_S * 2 ** max(self.rounds - 1, 0)
         return self.left[key] == 0 and bool(is_current) and not status.get("pending")

@@ -111,6 +111,7 @@ class Pair:
         """Waits until `pending` describes nothing any more. Raises Stopped if it has had no new result within --timeout."""
         seen: set[int] = set()
         while waiting := pending():
+            self.watchdog.waiting = waiting[:NAMES_SHOWN]
             if hash(tuple(waiting)) not in seen:
                 seen.add(hash(tuple(waiting)))
                 deadline = time.monotonic() + self.call.timeout
@@ -119,6 +120,7 @@ class Pair:
             self.progress.show(waiting[0])
             time.sleep(POLL_S)
             self.journal.check_owner()
+        self.watchdog.waiting = []
 
     def delete_users(self) -> list[str]:
         """Returns what the operator has to do if RabbitMQ has been stopped already."""

@@ -18,6 +18,7 @@ class Watchdog:
 
     def __init__(self, max_pause_s: float) -> None:
         self.limit_s, self.is_armed = max(2 * max_pause_s, MIN_STALL_S), False
+        self.waiting: list[str] = []    # describes what the command waits for, if that is not a reply
 
     @contextlib.contextmanager
     def armed(self) -> typing.Iterator[None]:
@@ -40,5 +41,6 @@ class Watchdog:
             signal.setitimer(signal.ITIMER_REAL, min(self.limit_s, 2 ** 31))
 
     def _interrupt(self, number: int, _: types.FrameType | None) -> None:
-        raise Interrupted(f"the cut-over has made no progress for {self.limit_s:g} s" if number == signal.SIGALRM else
-                          f"the command has received {signal.Signals(number).name}")
+        reason = (f"the cut-over has made no progress for {self.limit_s:g} s" if number == signal.SIGALRM else
+                  f"the command has received {signal.Signals(number).name}")
+        raise Interrupted("\n  ".join([reason, *self.waiting]))

@@ -133,8 +133,10 @@ class Broker:
     def connections(self) -> list[Item]:
         return self.listing("/api/connections?columns=name,vhost,user,protocol,peer_host,client_properties")
 
-    def current_connections(self) -> tuple[list[Item], int]:
-        """Returns the connections at this moment, and how many more the broker has, in any vhost, without listing them."""
+    def current_connections(self, former_permissions: typing.Sequence[Item] = ()) -> tuple[list[Item], int]:
+        """Returns the connections at this moment, and how many more the broker has, in any vhost, without listing them.
+
+        The users of `former_permissions` can still be connected."""
         return self.listing("/api/connections?disable_stats=true"), 0
 
     def clients(self) -> list[Item]:
@@ -211,8 +213,9 @@ class Rabbit(Broker):
         """The usual listing lacks a new connection for seconds, but has more details."""
         return list({one["name"]: one for one in (*self.current_connections()[0], *super().connections())}.values())
 
-    def current_connections(self) -> tuple[list[Item], int]:
-        """From version 4.3 on, only the listing for one user is current. It asks for further users until they explain the count."""
+    def current_connections(self, former_permissions: typing.Sequence[Item] = ()) -> tuple[list[Item], int]:
+        """From version 4.3 on, only the listing for one user is current. It asks for every user who can be connected to the vhosts,
+        and for further ones until they explain the count. That count alone would not do, because RabbitMQ 4 counts only one node."""
         def count() -> int:
             return int(self.api.get("/api/overview?disable_stats=true")["object_totals"]["connections"])
 
@@ -221,7 +224,8 @@ class Rabbit(Broker):
             yield from (*(user["name"] for user in self.api.get("/api/users?columns=name")), *PLUGIN_USERS)
 
         listed, total = self.api.get("/api/connections?disable_stats=true"), count()
-        tracked: dict[str, list[Item]] = {}
+        permitted = {one["user"] for one in (*former_permissions, *self.listing("/api/permissions"))}
+        tracked: dict[str, list[Item]] = {user: self.api.find(path_of("connections", "username", user)) or [] for user in permitted}
         for user in users():
             if sum(map(len, tracked.values())) >= total and all(one.get("user") in tracked for one in listed):
                 break
