@@ -7,7 +7,9 @@
 #include "router/leader_preference.h"
 #include "router/pattern.h"
 #include "router/policy.h"
+#include "router/queue_defaults.h"
 #include "router/topology_internal.h"
+#include "router/vhost_defaults.h"
 #include "router/vhost_quota.h"
 
 /* --- names --- */
@@ -144,11 +146,23 @@ static bool want_word(const json_t *object, const char *key, const char *const *
     return failed(r, key, shown, value);
 }
 
+/* No older version proposes these members or looks at them, so all versions accept the same commands. */
+static bool want_vhost_defaults(const json_t *v, struct topology_result *r)
+{
+    const json_t *timeout = json_object_get(v, VHOST_CONSUMER_TIMEOUT_MEMBER);
+    json_int_t timeout_ms = json_is_integer(timeout) ? json_integer_value(timeout) : -1;
+    if (timeout && (timeout_ms < 0 || timeout_ms > QUEUE_TIME_MS_MAX))
+        return failed(r, VHOST_CONSUMER_TIMEOUT_MEMBER, "a number of milliseconds from 0 to ten years", timeout);
+    const json_t *version = json_object_get(v, QUEUE_DEFAULTS_MEMBER);
+    return !version || queue_defaults_of_version(json_text(v, QUEUE_DEFAULTS_MEMBER)) ||
+           failed(r, QUEUE_DEFAULTS_MEMBER, "a RabbitMQ version such as <<\"4.2\">>", version);
+}
+
 static bool check_vhost(const json_t *v, const struct registry_item *item, struct topology_result *r)
 {
     static const char *const types[] = {"classic", "quorum", "stream", "undefined"};
     return want_text(v, "description", false, item->name, r) && want_tags(v, false, item->name, r) &&
-           want_bool(v, "protected_from_deletion", r) && want_bool(v, "tracing", r) &&
+           want_bool(v, "protected_from_deletion", r) && want_bool(v, "tracing", r) && want_vhost_defaults(v, r) &&
            want_word(v, "default_queue_type", types, 4,
                      "one of [<<\"classic\">>,<<\"quorum\">>,<<\"stream\">>,<<\"undefined\">>]", r);
 }

@@ -99,13 +99,17 @@ def set_vhost_tags(call):
     call.api.put(path_of("vhosts", call.words[0]), {**body, "tags": ",".join(call.words[1:])})
 
 
-@command("update_vhost_metadata", "<vhost> [--description <description>] [--tags <tags>] [--default-queue-type <type>]",
+@command("update_vhost_metadata", "<vhost> [--description <description>] [--tags <tags>] [--default-queue-type <type>] "
+                                  "[--consumer-timeout <ms>] [--rabbitmq-defaults <version>]",
          "Updates metadata (tags, description, default queue type) of a virtual host", SECTION, words=(1, 1),
-         switches={"description": str, "tags": str, "default-queue-type": str},
+         switches={"description": str, "tags": str, "default-queue-type": str, "consumer-timeout": int, "rabbitmq-defaults": str},
+         details=[("--consumer-timeout", "replaces the key consumer_timeout in this virtual host; 0 means no limit"),
+                  ("--rabbitmq-defaults", "replaces the key quorum_queue.rabbitmq_defaults in this virtual host")],
          banner=lambda call: f'Updating metadata of vhost "{call.words[0]}" ...')
 def update_vhost_metadata(call):
     body = metadata_of(call, call.words[0])
     given = {"description": call.option("description"), "default_queue_type": call.option("default-queue-type"),
+             "consumer_timeout": call.option("consumer-timeout"), "rabbitmq_defaults": call.option("rabbitmq-defaults"),
              "tags": ",".join(words_of(call.option("tags"))) if call.option("tags") is not None else None}
     call.api.put(path_of("vhosts", call.words[0]), {**body, **{key: of for key, of in given.items() if of is not None}})
 

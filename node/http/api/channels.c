@@ -19,6 +19,7 @@
 #include "node/http/stats/flows.h"
 #include "node/http/stats/stats.h"
 #include "router/policy.h"
+#include "router/vhost_defaults.h"
 
 struct walk {
     uint64_t connection, channel; /* cursors: a slice may end between two channels of a connection */
@@ -72,7 +73,7 @@ static uint64_t timeout_ms_of(struct shard *s, const struct queue_record *q, con
     if (amqp_table_find_integer(i->arguments, "x-consumer-timeout", &own_ms)) return (uint64_t)own_ms;
     if (policy_queue_arguments(broker_topology(shard_broker(s)), q, &settings) && settings.consumer_timeout_ms >= 0)
         return (uint64_t)settings.consumer_timeout_ms;
-    return shard_settings(s)->session.consumer_timeout_ms;
+    return vhost_consumer_timeout_ms(broker_topology(shard_broker(s)), q, shard_settings(s)->session.consumer_timeout_ms);
 }
 
 static json_t *consumer_json(struct shard *s, const struct shard_connection_info *c, uint16_t channel,

@@ -17,6 +17,8 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/stream_reads.h"
+#include "router/queue_defaults.h"
+#include "router/vhost_defaults.h"
 
 static struct item_name name_of(struct slice vhost)
 {
@@ -257,6 +259,12 @@ json_t *vhost_value(const json_t *body, json_t *value)
         if (!given) given = json_object_get(metadata, members[i].name);
         if (members[i].is_boolean) given = boolean_from_text(given);
         if (given && !json_is_null(given)) json_object_set(value, members[i].name, given);
+    }
+    static const char *const defaults[] = {VHOST_CONSUMER_TIMEOUT_MEMBER, QUEUE_DEFAULTS_MEMBER};
+    for (size_t i = 0; i < sizeof defaults / sizeof defaults[0]; i++) {
+        json_t *given = json_object_get(body, defaults[i]);
+        if (json_is_null(given)) json_object_del(value, defaults[i]);
+        else if (given) json_object_set(value, defaults[i], given);
     }
     if (json_object_get(body, "defaultqueuetype")) /* rabbitmqadmin drops underscores */
         json_object_set(value, "default_queue_type", json_object_get(body, "defaultqueuetype"));

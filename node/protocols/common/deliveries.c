@@ -1,6 +1,7 @@
 #include "node/protocols/common/deliveries.h"
 
 #include "base/mem.h"
+#include "router/vhost_defaults.h"
 
 enum { BATCHES = 16 /* Raft groups whose settlements are collected side by side */ };
 
@@ -39,7 +40,10 @@ void deliveries_attach(struct deliveries *d, uint32_t group, struct command_atta
     const struct principal *p = d->publisher->principal;
     if (arguments->has_timeout) command.flags |= ATTACH_TIMEOUT_OWN;
     if (command.flags & ATTACH_NO_ACK) command.prefetch = 0;
-    command.timeout_ms = arguments->has_timeout ? arguments->timeout_ms : p->settings->consumer_timeout_ms;
+    const struct topology *t = access_topology(p);
+    command.timeout_ms = arguments->has_timeout
+                             ? arguments->timeout_ms
+                             : vhost_consumer_timeout_ms(t, topology_queue_by_id(t, command.queue), p->settings->consumer_timeout_ms);
     command.priority = arguments->priority;
     command.selector = arguments->selector;
     d->strictest_prefetch = stricter(d->strictest_prefetch, command.prefetch);

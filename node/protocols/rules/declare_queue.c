@@ -10,6 +10,7 @@
 #include "router/queue_arguments.h"
 #include "router/queue_defaults.h"
 #include "router/replicas.h"
+#include "router/vhost_defaults.h"
 
 static const char generated_prefix[] = "amq.gen-";
 
@@ -157,11 +158,11 @@ static void record_defaults(const struct principal *p, const struct queue_reques
 {
     struct topology_command *c = &plan->command;
     struct amqp_value given;
-    const char *defaults = request->defaults;
+    if (!is_quorum(c->arguments)) return;
+    const char *defaults = request->defaults ? request->defaults : vhost_queue_defaults(access_topology(p), access_vhost(p));
     if (!defaults)
         defaults = cluster_setting_text(access_topology(p), SETTING_QUEUE_DEFAULTS, p->settings->queue_defaults);
     if (!defaults || strcmp(defaults, queue_defaults_names[DEFAULTS_OF_3_13]) == 0) return;
-    if (!is_quorum(c->arguments)) return;
     if (amqp_table_find(c->arguments, QUEUE_DEFAULTS_ARGUMENT, &given)) return;
     if (!plan->arguments.size) buf_put_slice(&plan->arguments, c->arguments); /* Otherwise they are there already. */
     amqp_table_put_string(&plan->arguments, QUEUE_DEFAULTS_ARGUMENT, slice_str(defaults));
