@@ -165,6 +165,7 @@ static void federation_status(json_t *o, const struct worker *w)
         json_object_set_new(o, "consumer_tag", json_stringn(tag.size ? (const char *)tag.data : "", tag.size));
     }
     if (w->queue_link) json_object_set_new(o, "consuming", json_boolean(queue_link_is_consuming(w->queue_link)));
+    if (w->exchange_link) set_text(o, "resource_cleanup_mode", upstream_cleans_up(&f->upstream) ? "default" : "never");
     if (w->exchange_link)
         json_object_set_new(o, "bindings", json_integer((json_int_t)exchange_link_binding_count(w->exchange_link)));
 }

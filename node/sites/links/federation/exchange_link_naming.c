@@ -7,7 +7,7 @@
  * is deleted with the queue.
  *
  * A queue that exists without a claim was declared by RabbitMQ or by an older version of Warren. Only a cluster that had
- * upstreams before its upgrade takes it for its own. */
+ * upstreams before its upgrade takes it for its own, and so does a link whose upstream has the key downstream-name. */
 #include "node/formats/message/table.h"
 #include "node/sites/links/federation/exchange_link_internal.h"
 
@@ -31,7 +31,7 @@ static void use_queue(struct exchange_link *l, bool unique)
 /* The default name of a new cluster contains its ID, and a cluster without an ID has nothing to claim a queue with. */
 static bool needs_claim(const struct federated *f)
 {
-    return *f->cluster_id && !strstr(f->link_name, f->cluster_id);
+    return !f->upstream.downstream_name && *f->cluster_id && !strstr(f->link_name, f->cluster_id);
 }
 
 void exchange_link_naming_begin(struct exchange_link *l)

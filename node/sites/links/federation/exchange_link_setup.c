@@ -186,11 +186,14 @@ void exchange_link_bind_queue(struct exchange_link *l, enum exchange_link_token 
 }
 
 /* One is there: the other one is made anew. Both are there, when a start was cut off: nobody knows which has all
- * bindings, so A gets them all, B goes, and then it is done once more with A as the old one. */
+ * bindings, so A gets them all, B goes, and then it is done once more with A as the old one.
+ *
+ * A link that has taken over RabbitMQ's queue always ends with A. If RabbitMQ gets the queue back, its link begins by deleting B,
+ * and would miss messages if that were the only exchange. */
 static void choose_suffix(struct exchange_link *l)
 {
     bool a = l->there[1], b = l->there[2];
-    l->again = a && b && !l->joins;
+    l->again = a && (b || l->federated.upstream.downstream_name) && !l->joins;
     if (l->joins) l->suffix = b && !a ? 'B' : 'A';
     else l->suffix = a && !b ? 'B' : 'A';
 }
@@ -236,8 +239,9 @@ static void delete_old(struct exchange_link *l)
 static void after_bind(struct exchange_link *l)
 {
     if (l->again) {
-        l->there[0] = l->there[1] = true;
-        l->there[2] = false;
+        l->there[0] = true;
+        l->there[1] = l->suffix == 'A';
+        l->there[2] = l->suffix == 'B';
         after_look(l);
         return;
     }

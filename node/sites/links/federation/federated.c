@@ -126,7 +126,8 @@ struct slice federated_upstream_name(const struct federated *f)
 void federated_put_queue_name(struct buf *b, const struct federated *f, struct slice vhost, bool unique)
 {
     struct slice there = federated_upstream_name(f);
-    buf_printf(b, "federation: %.*s -> %s", (int)there.size, (const char *)there.data, f->link_name);
+    const char *downstream = f->upstream.downstream_name ? f->upstream.downstream_name : f->link_name;
+    buf_printf(b, "federation: %.*s -> %s", (int)there.size, (const char *)there.data, downstream);
     if (unique) buf_printf(b, "-%s", f->cluster_id);
     if (!slice_is(vhost, f->vhost)) buf_printf(b, ":%s:%s", f->vhost, f->name);
     else if (!slice_is(there, f->name)) buf_printf(b, ":%s", f->name);

@@ -24,6 +24,7 @@ static const struct json_key keys[] = {
     {"exchange", JSON_KIND_STRING, false, AT(exchange)},
     {"queue", JSON_KIND_STRING, false, AT(queue)},
     {"consumer-tag", JSON_KIND_STRING, false, AT(consumer_tag)},
+    {"downstream-name", JSON_KIND_STRING, false, AT(downstream_name)},
     {"prefetch-count", JSON_KIND_NUMBER, false, AT(prefetch)},
     {"reconnect-delay", JSON_KIND_NUMBER, false, AT(reconnect_delay_s)},
     {"max-hops", JSON_KIND_NUMBER, false, AT(max_hops)},
@@ -42,7 +43,7 @@ static const struct json_key keys[] = {
 
 static int check(struct upstream *u, struct err *err)
 {
-    char *const names[] = {u->exchange, u->queue, u->consumer_tag};
+    char *const names[] = {u->exchange, u->queue, u->consumer_tag, u->downstream_name};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         if (names[i] && strlen(names[i]) > 255)
             return (int)err_set(err, ERR_INVALID, "a name is longer than 255 bytes");

@@ -13,6 +13,7 @@ struct upstream {
     char *name;
     struct json_uris uris;
     char *exchange, *queue, *consumer_tag; /* NULL: the federated one's own name; the tag's default */
+    char *downstream_name;                 /* NULL, or the broker whose queues at the upstream the links take over */
     char *ha_policy;                       /* accepted, means nothing */
     int64_t prefetch, reconnect_delay_s, max_hops;
     int64_t expires_ms, message_ttl_ms; /* -1: none */

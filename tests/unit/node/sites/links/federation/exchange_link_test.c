@@ -192,6 +192,22 @@ static void a_start_that_was_cut_off_is_cleared_up(void **state)
     close_scene(&s);
 }
 
+static void a_queue_that_was_taken_over_ends_with_suffix_a(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene_of(&s, "{\"uri\":\"amqp://guest:guest@north\",\"downstream-name\":\"south\"}",
+                  &(struct cluster_identity){.name = "successor", .id = "0123abcd"});
+    TELL(&s, "a");
+    for (unsigned start = 0; start < 3; start++) {
+        assert_string_equal(bridge_state_name(s.bridge), "running");
+        upstream_has(&s, QUEUE " A --> " QUEUE "\nfed -a-> " QUEUE " A\n");
+        two_cut(&s.two, BRIDGE_SOURCE);
+        two_wait(&s.two, 10000);
+    }
+    close_scene(&s);
+}
+
 static void messages_come_with_the_mark_of_their_source(void **state)
 {
     (void)state;
@@ -573,6 +589,7 @@ int main(void)
         cmocka_unit_test(a_link_without_the_lock_deletes_no_exchange),
         cmocka_unit_test(a_new_start_leaves_nothing_stale),
         cmocka_unit_test(a_start_that_was_cut_off_is_cleared_up),
+        cmocka_unit_test(a_queue_that_was_taken_over_ends_with_suffix_a),
         cmocka_unit_test(messages_come_with_the_mark_of_their_source),
         cmocka_unit_test(a_missing_internal_exchange_is_noticed),
         cmocka_unit_test(a_start_after_a_long_cut_waits_for_its_server),
