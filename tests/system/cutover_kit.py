@@ -88,11 +88,6 @@ class Site(Pair):
         """Returns the metric of the alert."""
         return b"\nwarren_cutover_paused 1\n" in bytes(self.warren.api.exchange("GET", "/metrics")[1])
 
-    def delete_in_closed_warren(self, stream: str) -> None:
-        """The next cut-over then copies the stream from its start."""
-        self.warren.api.put("/api/permissions/%2F/guest", migrate_kit.EVERYTHING)
-        self.warren.api.delete(f"/api/queues/%2F/{stream}")
-
     def product(self) -> str:
         """Returns the broker that a client of HAProxy reaches."""
         with self.front.connected() as connection:

@@ -11,7 +11,7 @@ from manual_pages import commands
 from migrate_kit import EVERYTHING, PASSWORD, QUORUM, STREAM, send
 from places import ROOT
 
-from ctl.cutover import differences, shovels
+from ctl.cutover import shovels
 from ctl.cutover.checks import Facts, plan_of
 from ctl.cutover.mover import Mover
 from ctl.cutover.steps import pause_conflicts
@@ -117,31 +117,6 @@ def test_counts_during_a_move(state, reply, left):
     mover.left, mover.backlogs, mover.started = {Q: 10}, {Q: 10}, {Q: 0.0}
     mover._recount({shovels.name_of(shovels.MOVE, Q): {"state": state, "forwarded": 3}})
     assert mover.left == {Q: left}
-
-
-def named_in(findings):
-    assert all(one.severity == "note" for one in findings)
-    return [one.names for one in findings]
-
-
-def test_differences_of_nodes():
-    """A dry run names missing plugins and listeners, and the plugins whose settings or retained messages stay behind"""
-    assert differences.about_nodes({"rabbitmq_management"}, {"amqp", "clustering", "http/prometheus"}, {"amqp"}) == []
-    plugins = {"rabbitmq_management", "rabbitmq_lvc_exchange", "rabbitmq_auth_backend_ldap", "rabbitmq_mqtt"}
-    assert named_in(differences.about_nodes(plugins, {"amqp", "mqtt"}, {"amqp"})) == [
-        ["rabbitmq_lvc_exchange"], ["rabbitmq_auth_backend_ldap"], ["mqtt"], ["rabbitmq_mqtt"]]
-
-
-def test_differences_of_definitions():
-    """A dry run names hash exchanges, ignored settings, mirroring policies, and the new quorum queues of RabbitMQ 4"""
-    queues = {("/", one["name"]): one for one in (queue(arguments={"x-queue-mode": "lazy"}), queue("new", type="quorum"),
-                                                  queue("present", type="quorum"))}
-    document = {"queues": [queue(), queue("new")],
-                "exchanges": [queue("hash", type="x-consistent-hash"), queue("plain", type="topic")],
-                "policies": [queue("ha", definition={"ha-mode": "all"}), queue("ttl", definition={"message-ttl": 1})]}
-    expected = [["'hash' in vhost '/'"], ["queue-mode of 'q' in vhost '/'"], ["'ha' in vhost '/'"]]
-    assert named_in(differences.about_definitions(queues, document, 3)) == expected
-    assert named_in(differences.about_definitions(queues, document, 4)) == [*expected, ["'new' in vhost '/'"]]
 
 
 def assert_backlog(side, bodies):

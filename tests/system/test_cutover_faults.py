@@ -189,7 +189,6 @@ def test_shop(version, nodes, tmp_path):
                 if services["task worker"].process.poll() is not None:  # Celery exits if RabbitMQ nacks its greeting to a dead node.
                     services["task worker"].start([("127.0.0.1", both.front.amqp_port)])
                 assert_working(services, senders)
-            both.delete_in_closed_warren("clicks")
         services["price client"].stop()
         print({name: len(services[name].numbers) for name in senders})
 

@@ -13,7 +13,7 @@ from ..migrate.migrate_check import keys_where
 from ..migrate.migrate_clients import describe, grouped
 from ..migrate.migrate_findings import CONFLICT, NOTE, Finding, about, risk
 from ..migrate.migrate_state import Store
-from . import differences, fence, proof, topology
+from . import differences, fence, link_plan, proof, round_trip, topology, unreadable
 from .pair import about_unlisted, clients_of, counts, lasting_queues, streams_among
 
 # The estimate uses the rates of a busy machine with two cores.
@@ -86,13 +86,12 @@ def _about_clients(facts: Facts) -> list[Finding]:
               listed(facts.other_clients)),
         *risk("access", f"deleting permissions does not keep the users of other authentication backends out of {source}; make sure that "
                         f"they reach it only through --haproxy, or stop them, and configure their backend in {target}",
-              [*facts.backends, *listed(one for one in facts.clients if one.get("user") not in facts.users)]),
+              [*facts.backends, *listed(one for one in facts.clients if one.get("user") not in (*facts.users, link_plan.LOCAL_USER))]),
         *risk("unsupported", "messages move over AMQP 0-9-1, so a backlog of these clients loses the fields that only AMQP 1.0 has; let "
                              "the consumers empty their queues",
               listed(one for one in facts.clients if str(one.get("protocol")).replace("-", ".").endswith("AMQP 1.0"))),
-        *about(NOTE, "retained messages and Kafka's group offsets are not copied for these clients",
-               listed(one for one in facts.clients if "mqtt" in str(one.get("protocol")).lower() or
-                      "kafka" in str(one.get("protocol")).lower()))]
+        *about(NOTE, "Kafka's group offsets are not copied for these clients",
+               listed(one for one in facts.clients if "kafka" in str(one.get("protocol")).lower()))]
 
 
 def _about_queues(facts: Facts) -> list[Finding]:
@@ -197,7 +196,8 @@ def make_plan(call: Call, source: Broker, target: Broker, state: Item) -> Plan:
         offset_readers={key_of(one["queue"]) for one in source.consumers() if one.get("channel_details") and
                         one["channel_details"].get("user") != OWN_NAME and "x-stream-reference" not in (one.get("arguments") or {}) and
                         not str(one.get("consumer_tag")).startswith("stream.subid-")},
-        begun_streams={key for key in queues if migrate_streams.record_name(key) in records},
+        begun_streams={key for key in queues if migrate_streams.record_name(key) in records} |
+        (round_trip.returned_streams(target, Store(call), target_queues, state["reverses"]) if source is rabbit else set()),
         has_stream_port=bool(rabbit.stream_port), has_outage=bool(rabbit.outage()),
         half_messages=[] if source is rabbit else source.listing("/api/half-messages"), sealed=fence.sealed(source),
         unpermitted=set(state["vhosts"]) - {one["vhost"] for broker in (source, target) for one in fence.permissions_of(broker)},
@@ -206,7 +206,11 @@ def make_plan(call: Call, source: Broker, target: Broker, state: Item) -> Plan:
     copied = {key: queue for key, queue in queues.items() if not is_temporary(queue)}
     is_importable = all(one.severity != CONFLICT for one in difference.findings)
     limits = [] if not is_importable else _limits(copied, target_queues, rabbit, target, difference.document)
-    notes = differences.find(rabbit, target, copied, difference.document) if source is rabbit and call.option("dry-run") else []
+    plugins = unreadable.plugins_of(rabbit)
+    links, about_links = link_plan.find(source, target, rabbit, plugins)
+    notes = [*about_links, *topology.refusals(call, difference.document, links if source is rabbit else []),
+             *unreadable.find(source, plugins),
+             *(differences.find(source, target, copied, plugins or set()) if call.option("dry-run") else [])]
     return plan._replace(findings=[*difference.findings, *plan.findings, *limits, *_blind_spots(rabbit, source), *notes])
 
 

@@ -33,7 +33,8 @@ def risks(version: str, has_statistics: bool) -> list[Finding]:
                   [] if is_tested else [f"RabbitMQ {version}"]),
             *risk("statistics", "RabbitMQ keeps no statistics; enable them, or check yourself what the command cannot see",
                   [] if has_statistics else ["authentication backends", "the protocols of clients", "AMQP consumers of streams",
-                                             "clients that poll a queue with a TTL", "the size of the backlog"])]
+                                             "clients that poll a queue with a TTL", "the size of the backlog",
+                                             "retained MQTT messages and what other plugins hold"])]
 
 
 def examine(rabbit: Rabbit, queues: dict[Key, Item]) -> Verdict:

@@ -8,7 +8,7 @@ from ..cli.outcome import Failure, Refused
 from ..migrate import migrate_limits, migrate_link
 from ..migrate.migrate_brokers import Item, Key, is_stream, named, setting_of
 from ..migrate.migrate_findings import CONFLICT, RISK, Finding, refuse, risk
-from . import checks, drain, fence, shovels, streams, topology
+from . import checks, drain, fence, links, round_trip, shovels, streams, topology
 from .journal import Stopped
 from .mover import Mover, await_nodes
 from .pair import DOWN, POLL_S, Pair, certain_counts, counts, lasting_queues, streams_among
@@ -107,10 +107,12 @@ class Cutover:
         pair = self.pair
         if self.state["has_old_facts"]:     # of the cut-over that this one reverses
             shovels.stop(pair)
+            links.restart(pair)
             self.journal.forget_facts()
             self.journal.record(has_old_facts=False)
-        fence.unseal(pair.target)
         pair.grant()
+        round_trip.discard_streams(pair)
+        fence.unseal(pair.target)
         queues = self._copy_definitions()
         pair.grant()
         self._probe()
@@ -155,6 +157,7 @@ class Cutover:
     def close(self) -> str:
         """HAProxy goes first, because clients take a refused login more seriously than a closed connection."""
         self.switch.close(self.pair.source)
+        links.stop(self.pair)
         fence.close(self.pair)
         return COPY
 
@@ -214,7 +217,10 @@ class Cutover:
         shovels.stop(pair, shovels.MOVE)
         if not pair.is_forward:
             fence.restore_limits(pair)
+        with contextlib.suppress(Failure):  # The clients must not wait for this. The next step repeats it.
+            links.hand_over(pair)
         self.switch.lead_to(pair.target, pair.call.timeout)
+        self.journal.record(earlier_vhosts=(self.state.get("draining") or {}).get("vhosts", self.state.get("earlier_vhosts", [])))
         self._widen(self.journal.all_vhosts())
         self.journal.record(opened_at=time.time(), is_paused=False, draining=None)
         return DRAIN
@@ -223,6 +229,7 @@ class Cutover:
         """Also moves a backlog that is being overtaken, and whatever else has reached the source."""
         pair = self.pair
         pair.check_identity()
+        links.hand_over(pair)
         fence.close(pair)
         backlog = drain.survey(pair)
         draining = drain.start(pair, backlog)
@@ -262,6 +269,7 @@ class Cutover:
         pair = self.pair
         self._stop_shovels()
         self._open_source()
+        links.restart(pair)
         fence.silence_target(pair)
         if pair.is_forward:
             streams.discard_copies(pair)
@@ -274,6 +282,8 @@ class Cutover:
 
     def _open_source(self) -> None:
         if self.state.get("closed_at"):
+            with contextlib.suppress(Failure):  # links.restart() repeats it.
+                links.restore_limits(self.pair)
             try:
                 fence.reopen(self.pair)
             finally:    # If the command reaches RabbitMQ through HAProxy after all, the next attempt succeeds.
@@ -283,7 +293,7 @@ class Cutover:
     # --- the end of both ---
 
     def rows(self) -> list[Item]:
-        """Returns a report for each queue that had messages or still has some."""
+        """Returns a report for each queue. Of the vhosts that an earlier cut-over has moved, it has only those with messages left."""
         before, after, pair = self._counts(BACKLOG), self._counts(ARRIVED), self.pair
         queues = pair.source.queues()
         left = counts(pair.source, lasting_queues(queues))
@@ -297,7 +307,8 @@ class Cutover:
             return {"backlog": before.get(key, 0), "arrived": after.get(key, None if key in before else 0), "left": left[key],
                     "result": result}
 
-        return [{"vhost": key[0], "queue": key[1], **row(key)} for key in sorted({*left, *streams_among(queues)})]
+        return [{"vhost": key[0], "queue": key[1], **row(key)} for key in sorted({*left, *streams_among(queues)})
+                if key[0] not in self.state.get("earlier_vhosts", []) or left.get(key)]
 
     def shortfalls(self) -> list[str]:
         """Names the queues that have received fewer messages than the source had."""
@@ -310,6 +321,7 @@ class Cutover:
         self._stop_shovels()
         if self.state["step"] == DONE:
             fence.seal(pair)
+            round_trip.discard_exchanges(pair)
         try:
             migrate_link.delete_objects(pair.rabbit)
             migrate_limits.restore_default_limits(pair.rabbit)

@@ -12,6 +12,7 @@ from ..migrate.migrate_brokers import Broker, Item, Key, Rabbit, key_of, named
 from ..migrate.migrate_entries import Entry
 from ..migrate.migrate_findings import CONFLICT, NOTE, Finding, about, risk
 from ..topology import definitions
+from . import behaviour, link_plan
 
 REPLACED = ("permissions", "topic_permissions", "policies", "parameters")
 
@@ -53,17 +54,15 @@ def difference(call: Call, source: Broker, target: Broker, queues: dict[Key, Ite
     """`queues` are the source's, and `permissions` those that it had before it was closed. With `is_whole`, all users are copied."""
     whole, present = source.definitions(), target.definitions()
     whole["permissions"] = [*permissions, *(whole.get("permissions") or [])]
-    wanted, links = migrate_definitions.select(source, whole, queues)
+    links = [one for one in whole["parameters"] if one["component"] == link_plan.SHOVEL and source.covers(one["vhost"])]
+    queues = {key: queue for key, queue in queues.items() if not link_plan.is_own_queue(key, links)}
+    wanted = migrate_definitions.select(source, whole, queues)
     if is_whole:
-        everything, _ = migrate_definitions.select(Broker(source.title, source.api, None), whole, queues)
+        everything = migrate_definitions.select(Broker(source.title, source.api, None), whole, queues)
         wanted.update(users=everything["users"], global_parameters=everything["global_parameters"])
     if isinstance(source, Rabbit):
-        migrate_definitions.keep_classic(wanted, present, target.api.get("/api/overview")["default_queue_type"])
+        return _supported(call, *_with_behaviour(source, target, wanted, present))
     document, findings = compare(wanted, present, target.title)
-    findings += about(CONFLICT, f"these shovels and upstreams would keep moving messages in {source.title}; export the definitions, delete "
-                                f"them there, and create them in {target.title} after the cut-over", (named(key_of(one)) for one in links))
-    if isinstance(source, Rabbit):
-        return _supported(call, document, findings)
     types = {one["name"] for one in target.api.get("/api/overview")["exchange_types"]}
     findings += about(CONFLICT, "RabbitMQ lacks the types of these exchanges; enable their plugins, or delete the exchanges",
                       (f"{named(key_of(one))} ({one['type']})" for one in document["exchanges"] if one["type"] not in types))
@@ -72,6 +71,24 @@ def difference(call: Call, source: Broker, target: Broker, queues: dict[Key, Ite
                  if one["destination_type"] == "queue" and is_parking_queue(one["destination"]) and source.covers(one["vhost"])}
     return Difference(document, findings + about(CONFLICT, "RabbitMQ cannot create queues whose names begin with amq.; move their messages "
                                                            "to other queues, and delete them", map(named, sorted(reserved))))
+
+
+def _with_behaviour(rabbit: Rabbit, warren: Broker, wanted: Item, present: Item) -> Difference:
+    """Like compare(), but RabbitMQ's defaults also replace those of a vhost that Warren has already."""
+    changes, notes = behaviour.carry_over(rabbit, warren, wanted, present)
+    for vhost in (*wanted["vhosts"], *present["vhosts"]):
+        vhost.update(changes.get(vhost["name"], {}))
+    migrate_definitions.keep_classic(wanted, present, warren.api.get("/api/overview")["default_queue_type"])
+    document, findings = compare(wanted, present, warren.title)
+    document["vhosts"] += [{"name": one["name"], **changes[one["name"]]} for one in present["vhosts"] if one["name"] in changes]
+    return Difference(document, [*findings, *notes])
+
+
+def refusals(call: Call, document: Item, links: list[Item]) -> list[Finding]:
+    """Asks Warren whether it would accept these links after the import of `document`."""
+    if not links:
+        return []
+    return _supported(call, {**dict.fromkeys(definitions.ORDER, []), "vhosts": document["vhosts"], "parameters": links}, []).findings
 
 
 def _supported(call: Call, document: Item, findings: list[Finding]) -> Difference:

@@ -46,8 +46,8 @@ def is_stream(queue: Item) -> bool:
 
 
 def is_temporary(queue: Item) -> bool:
-    """Such a queue belongs to a connection or a federation link. The migration cannot read it, or would delete it by disconnecting."""
-    return bool(queue.get("exclusive") or queue.get("auto_delete") or "x-internal-purpose" in (queue.get("arguments") or {}))
+    """Such a queue belongs to a connection. The migration cannot read it, or would delete it by disconnecting."""
+    return bool(queue.get("exclusive") or queue.get("auto_delete"))
 
 
 def is_link_object(item: Item) -> bool:
@@ -229,7 +229,9 @@ class Rabbit(Broker):
         for user in users():
             if sum(map(len, tracked.values())) >= total and all(one.get("user") in tracked for one in listed):
                 break
-            if user not in tracked:
+            if user in PLUGIN_USERS:    # RabbitMQ has no listing for a user that it does not store.
+                tracked[user] = [one for one in listed if one.get("user") == user]
+            elif user not in tracked:
                 tracked[user] = self.api.find(path_of("connections", "username", user)) or []
         found = [one for connections in tracked.values() for one in connections]
         return (list({one["name"]: one for one in (*found, *listed) if self.covers(one.get("vhost"))}.values()),

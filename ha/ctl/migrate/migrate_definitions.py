@@ -10,8 +10,8 @@ OWN_GLOBAL_PARAMETERS = ("cluster_name", "cluster_tags", "internal_cluster_id", 
 VERSION_KEYS = ("rabbit_version", "rabbitmq_version")   # They decide the defaults of imported quorum queues.
 
 
-def select(source: Broker, whole: Item, queues: dict[Key, Item]) -> tuple[Item, list[Item]]:
-    """Returns the definitions to copy, and apart from them the shovels and upstreams, which must not run on both brokers."""
+def select(source: Broker, whole: Item, queues: dict[Key, Item]) -> Item:
+    """Returns the definitions to copy. They lack the shovels and upstreams, which must not run on both brokers."""
     chosen: Item = {kind: [entry for entry in whole.get(kind) or [] if source.covers(entry.get("vhost")) and entry.get("user") != OWN_NAME]
                     for kind in ORDER}
     chosen["vhosts"] = [vhost for vhost in whole["vhosts"] if source.covers(vhost["name"])]
@@ -19,17 +19,14 @@ def select(source: Broker, whole: Item, queues: dict[Key, Item]) -> tuple[Item, 
     chosen["users"] = [user for user in whole["users"] if user["name"] in permitted or (source.vhosts is None and user["name"] != OWN_NAME)]
     chosen["global_parameters"] = [entry for entry in whole.get("global_parameters") or []
                                    if source.vhosts is None and entry["name"] not in OWN_GLOBAL_PARAMETERS]
-    links = [entry for entry in chosen["parameters"] if entry["component"] in LINK_COMPONENTS]
     chosen["parameters"] = [entry for entry in chosen["parameters"] if entry["component"] not in LINK_COMPONENTS and
                             (entry["component"], entry["name"]) != ("operator_policy", OWN_NAME)]
     chosen["queues"] = [_typed(queue, queues[key_of(queue)]) for queue in chosen["queues"]
                         if key_of(queue) in queues and not is_temporary(queues[key_of(queue)])]
-    internal = {(exchange["vhost"], "exchange", exchange["name"]) for exchange in chosen["exchanges"]
-                if "x-internal-purpose" in (exchange.get("arguments") or {})}
     kept = {key_of(queue) for queue in chosen["queues"]}
     chosen["bindings"] = [binding for binding in chosen["bindings"]
                           if binding["destination_type"] != "queue" or (binding["vhost"], binding["destination"]) in kept]
-    return {**{key: whole[key] for key in VERSION_KEYS if key in whole}, **without(chosen, internal)}, links
+    return {**{key: whole[key] for key in VERSION_KEYS if key in whole}, **chosen}
 
 
 def _typed(queue: Item, listed: Item) -> Item:

@@ -41,6 +41,8 @@ def properties(kind: str, item: Item) -> Item:
     arguments = item.get("arguments") or {}
     if kind == "queues" and item["name"].startswith(MQTT_QUEUES):   # Each broker declares a session's queue in its own way.
         return {"type": False}
+    if kind == "exchanges" and "x-internal-purpose" in arguments:       # A federation link replaces it when it connects.
+        return {"internal": True}
     return {"type": item["type"] if kind == "exchanges" else arguments.get("x-queue-type") == "stream",
             "durable": item["durable"], "auto_delete": item["auto_delete"],
             **{key: value for key, value in arguments.items() if key not in IMPLIED_ARGUMENTS and value not in (None, "undefined")}}

@@ -8,7 +8,7 @@ NAMES_SHOWN = 10            # in one line of text; JSON has all of them
 CONFLICT, RISK, NOTE = "conflict", "risk", "note"   # A conflict stops the migration, and so does a risk that is not accepted.
 # the values of --accept
 RISK_KINDS = ("limits", "redelivery", "unsupported", "capacity", "access", "clients", "leftovers", "offsets", "schedule", "shortfall",
-              "version", "statistics", "unverified")
+              "links", "unreadable", "version", "statistics", "unverified")
 
 
 class Finding(typing.NamedTuple):

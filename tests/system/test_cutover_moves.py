@@ -1,0 +1,310 @@
+"""What a cut-over moves besides queues: shovels, federation and behaviour. And what it names, because it cannot move it."""
+
+import contextlib
+import json
+import threading
+
+import pytest
+
+import kit
+import rabbitmq
+from cutover_kit import site
+from migrate_kit import QUORUM, STREAM, Side, path_of, ready, send
+
+from ctl.cutover import behaviour, differences, link_plan, unreadable
+from ctl.cutover.behaviour import Behaviour
+from ctl.cutover.link_plan import Move
+
+LINK_PLUGINS = rabbitmq.PLUGINS[1:]
+FORWARD, BACK = Move(True, "east", {("localhost", 5672)}), Move(False, "east")
+LOCAL = {"src-uri": "amqp://", "src-queue": "q", "dest-uri": "amqp://", "dest-queue": "other"}
+FAR = {"uri": "amqp://user:secret@west"}
+
+
+def link(component, value, vhost="/"):
+    return {"component": component, "vhost": vhost, "name": "l", "value": value}
+
+
+def stoppers(findings):
+    return [one.kind or one.severity for one in findings if one.severity != "note"]
+
+
+@pytest.mark.parametrize("expected, move, one", [
+    (None, FORWARD, link("shovel", LOCAL)),
+    (None, FORWARD, link("federation-upstream", FAR)),
+    (None, BACK, link("federation-upstream", {**FAR, "downstream-name": "east"})),
+    ("links", BACK, link("federation-upstream", FAR)),
+    ("links", FORWARD, link("federation-upstream", {**FAR, "ack-mode": "no-ack"})),
+    ("links", FORWARD, link("shovel", {**LOCAL, "src-exchange": "x"})),
+    ("links", FORWARD, link("shovel", {**LOCAL, "src-queue": "log"})),
+    ("links", FORWARD, link("shovel", {**LOCAL, "src-delete-after": 5})),
+    ("links", FORWARD, link("shovel", {**LOCAL, "dest-protocol": "amqp10", "dest-uri": "amqp://localhost"})),
+    ("conflict", BACK, link("shovel", {**LOCAL, "paused": True})),
+    ("conflict", FORWARD, link("shovel", {**LOCAL, "dest-uri": "amqp:///stays"})),
+    ("conflict", FORWARD, link("shovel", {**LOCAL, "src-uri": "amqp://u:p@localhost/%2F"}, "stays")),
+    ("conflict", FORWARD, link("federation-upstream-set", [{"upstream": "l", **FAR}]))])
+def test_refusals_of_links(expected, move, one):
+    """A link that would lose messages, or could not run after the move, is a risk or a conflict"""
+    findings = [*link_plan.about_vhosts([one], "/".__eq__, move), *link_plan.about_links([one], move, {("/", "log")}, {("/", "l")})]
+    assert stoppers(findings) == [expected] * bool(expected) and "secret" not in str(findings)
+
+
+def test_definitions_of_links():
+    """The source's own address becomes a local end, and an upstream keeps the name under which it has its backlog"""
+    shovel = link("shovel", {**LOCAL, "src-uri": ["amqp://u:p@localhost:5672/a%20b?heartbeat=5", "amqp://localhost:5673"]})
+    assert link_plan.translate(shovel, FORWARD)["value"] == {**LOCAL, "src-uri": ["amqp:///a%20b", "amqp://localhost:5673"]}
+    moved = link_plan.translate(link("federation-upstream", FAR), FORWARD)
+    assert moved["value"] == {**FAR, "downstream-name": "east"} and link_plan.translate(moved, BACK)["value"] == FAR
+
+
+def test_unreadable_plugins():
+    """A plugin that keeps something to itself is a risk, and so is an unknown one"""
+    assert not unreadable.about_plugins({"rabbitmq_management", "rabbitmq_shovel", "rabbitmq_top"}, True)
+    for plugin in ("rabbitmq_mqtt", "rabbitmq_recent_history_exchange", "rabbitmq_message_deduplication", "rabbitmq_shovel", "own_plugin"):
+        assert stoppers(unreadable.about_plugins({plugin}, False)) == ["unreadable"], plugin
+
+
+def test_behaviour_of_a_vhost():
+    """What RabbitMQ reports replaces Warren's defaults, and an assumed timeout replaces nothing that the operator has set"""
+    def changes(timeout_ms, present={}, configured=0, vhost={}, queue_type="classic"):
+        found = behaviour.changes(Behaviour(timeout_ms, "4.2", queue_type), vhost, {"rabbitmq_defaults": "4.2", **present},
+                                  {"consumer_timeout": configured})
+        return list(found.values())
+
+    assert [changes(0), changes(5, {"consumer_timeout": 7}, 9), changes(None)] == [[0], [5], [1_800_000]]
+    assert changes(None, {"consumer_timeout": 0}) == changes(None, configured=9) == []
+    assert changes(None, configured=9, queue_type="quorum") == ["quorum"]
+    assert changes(None, configured=9, queue_type="quorum", vhost={"metadata": {"default_queue_type": "classic"}}) == []
+
+
+def test_differences():
+    """A dry run names missing plugins, settings that differ or have no effect, and the queues that behave differently"""
+    def names(findings):
+        assert not stoppers(findings)
+        return [one.names for one in findings]
+
+    assert names(differences.about_plugins({"rabbitmq_management", "rabbitmq_lvc_exchange", "rabbitmq_auth_backend_ldap"})) == [
+        ["rabbitmq_lvc_exchange"], ["rabbitmq_auth_backend_ldap"]]
+    settings = behaviour.parse_settings("[{ra,[{heartbeat,1}]},\n {rabbit,\n     [{frame_max,4096},\n      {heartbeat,60},\n"
+                                        "      {other,\n          [{heartbeat,2}]},\n      {vhost_max,infinity}]},\n {x,[{frame_max,3}]}]")
+    assert names(differences.about_settings(settings, {"frame_max": 8192, "heartbeat": 60, "vhost_max": 0})) == [
+        ["frame_max (4096 on RabbitMQ, 8192 in Warren)"]]
+    queues = {("/", name): {"vhost": "/", "name": name, "arguments": arguments} for name, arguments in (
+        ("lazy", {"x-queue-mode": "lazy"}), ("dead", {"x-dead-letter-exchange": ""}), ("plain", {}))}
+    assert names(differences.about_definitions(queues, [], [{"vhost": "/", "name": "ha", "definition": {"ha-mode": "all"}}])) == [
+        ["queue-mode of 'lazy' in vhost '/'"], ["'ha' in vhost '/'"], ["'dead' in vhost '/'"]]
+
+
+def test_defaults_of_a_vhost():
+    """A vhost's consumer timeout and defaults of quorum queues replace the cluster's, and are validated and exported"""
+    def is_cancelled(name, arguments, timeout):
+        warren.fill(name, [b"held"], arguments)
+        with warren.connected() as connection:
+            connection.call(1, "basic.consume", queue=name)
+            assert connection.poll(kit.PATIENCE).body == b"held"
+            try:
+                return connection.poll(timeout) is not None
+            except kit.amqp.Closed:
+                return True
+
+    with kit.cluster(1) as cluster:
+        warren = Side("Warren", f"http://127.0.0.1:{cluster.nodes[0].http_port}", cluster.nodes[0].amqp_port, 0)
+        for wrong in ({"consumer_timeout": -1}, {"consumer_timeout": "1"}, {"consumer_timeout": 2 ** 62}, {"rabbitmq_defaults": "new"}):
+            assert warren.api.exchange("PUT", "/api/vhosts/%2F", wrong)[0] == 400, wrong
+        warren.api.put("/api/vhosts/%2F", {"consumer_timeout": 50, "rabbitmq_defaults": "4.2"})
+        warren.api.put("/api/vhosts/%2F", {"description": "keeps them"})
+        assert is_cancelled("classic", {}, kit.PATIENCE) and not is_cancelled("own", {"x-consumer-timeout": 0}, 1)
+        warren.api.put("/api/vhosts/%2F", {"rabbitmq_defaults": "4.3"})
+        assert is_cancelled("quorum", QUORUM, kit.PATIENCE) and not is_cancelled("exempt", {}, 1)
+        assert warren.api.get("/api/queues/%2F/quorum")["rabbitmq_defaults"] == "4.3"
+        assert warren.api.get("/api/definitions")["vhosts"][0]["consumer_timeout"] == 50
+        warren.api.put("/api/vhosts/%2F", {"consumer_timeout": None, "rabbitmq_defaults": None})
+        assert not is_cancelled("later", QUORUM, 1) and "rabbitmq_defaults" not in warren.api.get("/api/queues/%2F/later")
+
+
+# --- with RabbitMQ ---
+
+class Traffic:
+    """Publishes numbered messages to the exchange `fed` of a site, with confirms, and reconnects as a client should."""
+
+    def __init__(self, side, prefix):
+        self.side, self.prefix, self.confirmed, self.is_over = side, prefix, [], threading.Event()
+        self.thread = threading.Thread(target=self.run, daemon=True)
+        self.thread.start()
+
+    def run(self):
+        while not self.is_over.wait(0.1):
+            with contextlib.suppress(*kit.amqp.LOSSES, AssertionError), self.side.connected() as connection:
+                while not self.is_over.wait(0.005):
+                    body = f"{self.prefix}{len(self.confirmed)}".encode()
+                    kit.publish(connection, "news", [body], "fed")
+                    self.confirmed.append(body)
+
+    def stop(self):
+        count = len(self.confirmed)
+        kit.wait_for("the publisher continues", lambda: len(self.confirmed) > count + 20, 60)
+        self.is_over.set()
+        self.thread.join()
+
+
+def federate(side, name, other):
+    """Messages for `fed` reach the queue `inbox` of both sites."""
+    side.api.put("/api/cluster-name", {"name": name})
+    with side.connected() as connection:
+        connection.call(1, "exchange.declare", exchange="fed", type="topic", durable=True)
+        kit.declare(connection, "inbox")
+        connection.call(1, "queue.bind", queue="inbox", exchange="fed", routing_key="news")
+    side.api.put("/api/parameters/federation-upstream/%2F/other",
+                 {"value": {"uri": f"amqp://guest:guest@127.0.0.1:{other.amqp_port}", "reconnect-delay": 1}})
+    side.api.put("/api/parameters/federation-upstream-set/%2F/sites", {"value": [{"upstream": "other"}]})
+    side.api.put("/api/policies/%2F/fed", {"pattern": "^fed$", "definition": {"federation-upstream-set": "sites"}})
+
+
+def await_link(side):
+    kit.wait_for(f"the link of {side.name} runs",
+                 lambda: [one["status"] for one in side.api.get("/api/federation-links")] == ["running"], 60, 0.2)
+
+
+def assert_everything_arrives(sides, publishers):
+    """Each site gets each message of both sites, and for the first time in its order."""
+    for one in publishers:
+        one.stop()
+    for side in sides:
+        with side.connected() as connection:
+            connection.call(1, "basic.consume", queue="inbox", no_ack=True)
+            missing, seen = {body for one in publishers for body in one.confirmed}, {}
+            while missing:
+                event = connection.poll(30)
+                assert event, f"{side.name} lacks {len(missing)} messages: {sorted(missing)[:5]}"
+                missing.discard(event.body)
+                seen[event.body] = None
+        for one in publishers:
+            assert [body for body in seen if body.startswith(one.prefix.encode())][:len(one.confirmed)] == one.confirmed
+
+
+def links_of(side):
+    return sorted(one["name"] for one in side.api.get("/api/parameters") if one["component"].startswith(("shovel", "federation")))
+
+
+def assert_links_run_on(both, side):
+    other = both.rabbit if side is both.warren else both.warren
+    assert (links_of(side), links_of(other)) == (["carry", "other", "sites"], [])
+    await_link(side)
+    both.front.fill("outbox", [b"carried"])
+    kit.wait_for("the shovel runs", lambda: ready(both.front, "carried") == 1, 30)
+    both.front.take("carried", 1)
+
+
+def helper_exchanges(side):
+    return [one["name"] for one in side.api.get("/api/exchanges") if one["name"].startswith("warren-")]
+
+
+def abort_in_the_pause(both, *words):
+    with both.spawn(*both.words, *words) as tool:
+        lines = []
+        while not lines or not lines[-1].startswith("copy:"):
+            lines.append(tool.stdout.readline())
+            assert lines[-1], lines
+        tool.kill()
+    assert "has all its messages" in both.migrate("cutover", "--abort", *both.source)
+
+
+@pytest.mark.heavy
+@pytest.mark.limit(600)
+@pytest.mark.parametrize("version", [pytest.param("4.2", marks=pytest.mark.extended), pytest.param("3.10", marks=pytest.mark.long),
+                                     pytest.param("4.3", marks=pytest.mark.long)])
+def test_round_trip_with_links(version):
+    """A site with a shovel, a stream and federation in both directions aborts, moves, returns and moves again, with no step by hand"""
+    settings = {"consumer_timeout": "7200000"}
+    with site(version, rabbit_settings=settings, plugins=LINK_PLUGINS) as both, kit.cluster(1) as cluster:
+        rabbit, warren, front = both.rabbit, both.warren, both.front
+        west = Side("west", f"http://127.0.0.1:{cluster.nodes[0].http_port}", cluster.nodes[0].amqp_port, 0)
+        federate(rabbit, "east", west)
+        federate(west, "west", front)
+        for name in ("outbox", "carried"):
+            rabbit.fill(name, [])
+        rabbit.api.put("/api/parameters/shovel/%2F/carry", {"value": {
+            "src-uri": "amqp://", "src-queue": "outbox", "dest-uri": f"amqp://guest:guest@127.0.0.1:{rabbit.amqp_port}",
+            "dest-queue": "carried"}})
+        rabbit.api.put("/api/vhost-limits/%2F/max-connections", {"value": 500})
+        rabbit.fill("log", [b"first"], STREAM)
+        for side in (rabbit, west):
+            await_link(side)
+        plan = both.migrate(*both.words, "--dry-run")
+        assert ("does not report its consumer timeout" if version == "3.10" else "(7200000 ms)") in plan and "shovel 'carry'" in plan, plan
+        publishers = [Traffic(front, "e"), Traffic(west, "w")]
+
+        abort_in_the_pause(both)
+        assert_links_run_on(both, rabbit)
+        assert rabbit.api.get("/api/vhost-limits/%2F")[0]["value"] == {"max-connections": 500}
+
+        both.cut_over()
+        assert_links_run_on(both, warren)
+        assert west.api.find(path_of("exchanges", "/", "federation: fed -> east A")), "RabbitMQ's link will begin by deleting B"
+        front.fill("new", [], QUORUM)
+        assert (warren.api.get("/api/queues/%2F/new").get("delivery_limit") == 20) == (version != "3.10")
+        assert warren.api.get("/api/vhosts/%2F")["consumer_timeout"] == (1_800_000 if version == "3.10" else 7_200_000)
+        front.fill("log", [b"second"], STREAM)
+        front.fill("taken", [b"returns"])
+
+        both.cut_over("--back")
+        assert_links_run_on(both, rabbit)
+        front.take("taken", 1)
+        send(front, "log", [b"third"])
+        kept = [name for name in helper_exchanges(rabbit) if "taken" not in name]
+
+        assert both.cut_over()["can_stop_source"]
+        assert_links_run_on(both, warren)
+        assert front.read("log", 3) == [b"first", b"second", b"third"]
+        assert not helper_exchanges(rabbit) and set(helper_exchanges(warren)) <= set(kept)
+        assert_everything_arrives((front, west), publishers)
+        assert [one["name"] for one in west.api.get("/api/queues")] == ["federation: fed -> east", "inbox"]
+
+
+@pytest.mark.long
+@pytest.mark.heavy
+@pytest.mark.limit(600)
+@pytest.mark.parametrize("versions", [("3.10", "4.2"), ("4.2", "4.3")], ids="-".join)
+def test_two_data_centres(versions):
+    """Two RabbitMQ sites that federate each other move one at a time, under load and with a backlog at each upstream"""
+    with site(versions[0], plugins=LINK_PLUGINS) as east, site(versions[1], plugins=LINK_PLUGINS) as west:
+        federate(east.rabbit, "east", west.front)
+        federate(west.rabbit, "west", east.front)
+        for one in (east, west):
+            await_link(one.rabbit)
+        publishers = [Traffic(east.front, "e"), Traffic(west.front, "w")]
+        for one, words in ((east, []), (west, []), (east, ["--back"])):
+            count = len(publishers[0].confirmed)
+            kit.wait_for("messages flow", lambda: len(publishers[0].confirmed) > count + 100, 60)
+            assert one.cut_over(*words)["can_stop_source"]
+            for side in (east.rabbit if words else east.warren, west.warren if one is west or words else west.rabbit):
+                await_link(side)
+        assert_everything_arrives((east.front, west.front), publishers)
+        assert [one["name"] for one in west.warren.api.get("/api/queues")] == ["federation: fed -> east", "inbox"]
+
+
+@pytest.mark.long
+@pytest.mark.heavy
+@pytest.mark.limit(400)
+def test_what_is_named():
+    """The MQTT plugin and a shovel from an exchange are risks, the shovel also returns, and a report is about its own vhosts"""
+    with site("4.2", plugins=(*LINK_PLUGINS, "rabbitmq_web_mqtt"), rabbit_settings={
+            "mqtt.listeners.tcp": "none", "web_mqtt.tcp.ip": "127.0.0.1", "web_mqtt.tcp.port": "0"}) as both:
+        rabbit = both.rabbit
+        rabbit.api.put("/api/vhosts/second", {})
+        rabbit.api.put("/api/queues/second/work", {"durable": True})
+        rabbit.fill("work", [b"moves"])
+        rabbit.fill("later", [b"stays"], {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "work", "x-message-ttl": 3_600_000})
+        rabbit.api.put("/api/parameters/shovel/%2F/tap", {"value": {
+            "src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "work"}})
+        refusal = both.migrate(*both.words, fails=True)
+        assert "rabbitmq_mqtt (retained messages)" in refusal and "add --accept links --accept unreadable" in refusal, refusal
+        accepted = ["--accept", "links", "--accept", "unreadable"]
+        both.cut_over("--vhost", "/", *accepted)
+        rows = both.cut_over("--vhost", "second", *accepted)["queues"]
+        assert [(row["vhost"], row["result"]) for row in rows] == [("/", "moves when due"), ("second", "empty")]
+        kit.wait_for("the shovel runs", lambda: [one["state"] for one in both.warren.api.get(path_of("shovels", "/"))] == ["running"])
+        plan = json.loads(both.migrate(*both.words, "--back", "--dry-run", "--formatter", "json", fails=True))
+        assert [one["kind"] for one in plan["findings"] if one["severity"] != "note"] == ["links"], plan
+        both.cut_over("--back", *accepted)
+        assert links_of(rabbit) == ["tap"] and not [one for one in rabbit.api.get("/api/queues") if one["name"].startswith("shovel: ")]
