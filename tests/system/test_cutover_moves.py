@@ -3,10 +3,12 @@
 import contextlib
 import json
 import threading
+from unittest import mock
 
 import pytest
 
 import kit
+import mqtt_kit
 import rabbitmq
 from cutover_kit import site
 from migrate_kit import QUORUM, STREAM, Side, path_of, ready, send
@@ -14,6 +16,7 @@ from migrate_kit import QUORUM, STREAM, Side, path_of, ready, send
 from ctl.cutover import behaviour, differences, link_plan, unreadable
 from ctl.cutover.behaviour import Behaviour
 from ctl.cutover.link_plan import Move
+from ctl.migrate.migrate_brokers import Broker, Rabbit
 
 LINK_PLUGINS = rabbitmq.PLUGINS[1:]
 FORWARD, BACK = Move(True, "east", {("localhost", 5672)}), Move(False, "east")
@@ -62,6 +65,27 @@ def test_unreadable_plugins():
     assert not unreadable.about_plugins({"rabbitmq_management", "rabbitmq_shovel", "rabbitmq_top"}, True)
     for plugin in ("rabbitmq_mqtt", "rabbitmq_recent_history_exchange", "rabbitmq_message_deduplication", "rabbitmq_shovel", "own_plugin"):
         assert stoppers(unreadable.about_plugins({plugin}, False)) == ["unreadable"], plugin
+
+
+def test_unreported_plugins(monkeypatch):
+    """The command waits for the plugins of a node that has just started, and never takes their absence for none"""
+    rabbit, silent = Rabbit(mock.Mock(), None, [], None), {"running": True}
+    rabbit.has_statistics, rabbit.api.find.return_value = True, []
+    rabbit.api.get.side_effect = [[silent], [{"running": True, "enabled_plugins": ["rabbitmq_web_mqtt"]}], [silent]]
+    assert unreadable.plugins_of(rabbit) == {"rabbitmq_web_mqtt", "rabbitmq_mqtt"}
+    monkeypatch.setattr(unreadable, "STATISTICS_AGE_S", 0)
+    assert stoppers(unreadable.find(rabbit, unreadable.plugins_of(rabbit))) == ["unreadable"]
+
+
+def test_retained_messages_of_warren():
+    """They are a risk of the way back, if there are any"""
+    with kit.cluster(1, settings=mqtt_kit.listeners()) as cluster:
+        mqtt_kit.add_addresses(cluster)
+        warren = Broker("Warren", Side("Warren", f"http://127.0.0.1:{cluster.nodes[0].http_port}", 0, 0).api, None)
+        assert not unreadable.find(warren, None)
+        client = mqtt_kit.logged_in(cluster.nodes[0])
+        client.publish("door", b"locked", retain=True)
+        kit.wait_for("the message is named", lambda: "retained" in str(unreadable.find(warren, None)))
 
 
 def test_behaviour_of_a_vhost():

@@ -186,12 +186,12 @@ def make_plan(call: Call, source: Broker, target: Broker, state: Item) -> Plan:
         unread = {key: unread[key] for key in migrate_scheduled.without_consumers(source, set(unread))}
         delaying = set(migrate_scheduled.delay_queues(source, unread, found))
         ready |= counts(source, [key for key in ready if source is rabbit and not queues[key].get("exclusive")])
-    records = Store(call).listing()
+    records, plugins = Store(call).listing(), unreadable.plugins_of(rabbit)
     plan = plan_of(Facts(
         source.title, target.title, queues, found, delaying, source.clients(), target_queues, clients_of(target),
         other_clients=[one for one in clients_of(source.whole()) if not source.covers(one["vhost"])] if switches_all else [],
         ready=ready, users={user["name"] for user in source.api.get("/api/users")},
-        backends=[name for node in source.api.get("/api/nodes") for name in node.get("enabled_plugins", [])
+        backends=[name for name in plugins or ()
                   if source is rabbit and name.startswith("rabbitmq_auth_backend_") and not name.endswith("_cache")],
         offset_readers={key_of(one["queue"]) for one in source.consumers() if one.get("channel_details") and
                         one["channel_details"].get("user") != OWN_NAME and "x-stream-reference" not in (one.get("arguments") or {}) and
@@ -206,7 +206,6 @@ def make_plan(call: Call, source: Broker, target: Broker, state: Item) -> Plan:
     copied = {key: queue for key, queue in queues.items() if not is_temporary(queue)}
     is_importable = all(one.severity != CONFLICT for one in difference.findings)
     limits = [] if not is_importable else _limits(copied, target_queues, rabbit, target, difference.document)
-    plugins = unreadable.plugins_of(rabbit)
     links, about_links = link_plan.find(source, target, rabbit, plugins)
     notes = [*about_links, *topology.refusals(call, difference.document, links if source is rabbit else []),
              *unreadable.find(source, plugins),

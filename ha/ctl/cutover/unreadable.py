@@ -1,10 +1,14 @@
 """Finds what a broker holds besides queues, streams and definitions, and what a cut-over therefore cannot move."""
 
+import time
+
 from ..cli.outcome import Refused
 from ..client.api import path_of
 from ..migrate.migrate_brokers import Broker, Item, Rabbit, key_of, named, setting_of
 from ..migrate.migrate_findings import Finding, risk
+from ..migrate.migrate_limits import STATISTICS_AGE_S
 from ..server.plugins import BUILT_IN, LACKING
+from .pair import POLL_S
 
 KIND = "unreadable"
 # What a plugin keeps to itself. Delayed exchanges are missing, because the drain moves their messages.
@@ -22,18 +26,30 @@ KEEPING_EXCHANGES = ("x-recent-history", "x-message-deduplication")
 
 
 def plugins_of(rabbit: Rabbit) -> set[str] | None:
-    """Includes the plugins that others need. Returns None if RabbitMQ does not report them, as without statistics."""
-    nodes = [node for node in rabbit.api.get("/api/nodes") if "enabled_plugins" in node]
-    enabled = {name for node in nodes for name in node["enabled_plugins"]}
-    return enabled | {IMPLIED[name] for name in enabled & IMPLIED.keys()} if nodes else None
+    """Includes the plugins that others need. Returns None if a running node does not report them.
+
+    They are part of a node's statistics, which it first reports some seconds after its start."""
+    deadline = time.monotonic() + (STATISTICS_AGE_S if rabbit.has_statistics else 0)
+    while True:
+        reported = [node.get("enabled_plugins") for node in rabbit.api.get("/api/nodes") if node.get("running")]
+        if reported and all(reported):
+            enabled = {name for names in reported for name in names}
+            return enabled | {IMPLIED[name] for name in enabled & IMPLIED.keys()}
+        if time.monotonic() >= deadline:
+            return None
+        time.sleep(POLL_S)
 
 
 def find(source: Broker, plugins: set[str] | None) -> list[Finding]:
-    """`plugins` are RabbitMQ's. If they are unknown, that is a risk of its own."""
+    """`plugins` are RabbitMQ's. Without statistics they are unknown, which is a risk of its own."""
     shovels = source.api.find("/api/shovels")
     static = risk(KIND, f"these shovels are defined in {source.title}'s configuration file, and keep running there; define them as "
                         "parameters instead", (one["name"] for one in shovels or [] if one.get("type") == "static"))
-    return [*static, *(about_plugins(plugins or set(), shovels is not None) if isinstance(source, Rabbit) else _in_warren(source))]
+    if not isinstance(source, Rabbit):
+        return [*static, *_in_warren(source)]
+    return [*static, *about_plugins(plugins or set(), shovels is not None),
+            *risk(KIND, "a node does not report its plugins, which can hold retained MQTT messages and more; repeat the command, or check "
+                        "them yourself", ["RabbitMQ"] if plugins is None and source.has_statistics else [])]
 
 
 def about_plugins(plugins: set[str], lists_shovels: bool) -> list[Finding]:
