@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/memory_claim.h"
 #include "base/moments.h"
+#include "node/queue/leader/meta_wait.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/kafka_consumers.h"
 #include "node/queue/port/quota.h"
@@ -14,8 +15,7 @@
 enum {
     BROKER_TICK_MS =
         300, /* at moments that all shards share, with looks at connections and most heartbeats: one waking up */
-    BROKER_FROZEN_MS =
-        1800, /* without a turn; a change of the topology waits 2 s for a node, and then goes on without it */
+    BROKER_FROZEN_MS = 1800, /* without a turn; a change of a policy waits 2 s for a node that has lost its connection */
     BROKER_FIRST_TICKS_MS = 25 /* while clients of a new cluster wait */
 };
 
@@ -129,10 +129,15 @@ void broker_node_down(struct broker *b, uint8_t node, bool dead)
 
 /* --- the turn --- */
 
+static uint64_t tick_interval_ms(const struct broker *b)
+{
+    return b->idle ? GROUP_IDLE_MS : BROKER_TICK_MS;
+}
+
 static uint64_t next_tick_ms(const struct broker *b)
 {
     if (!broker_level_is_known(b)) return moment_after(b->now_ms, BROKER_FIRST_TICKS_MS);
-    return moment_after(b->now_ms, b->idle ? GROUP_IDLE_MS : BROKER_TICK_MS);
+    return moment_after(b->now_ms, tick_interval_ms(b));
 }
 
 void broker_set_idle(struct broker *b, bool idle)
@@ -170,7 +175,6 @@ static void tick(struct broker *b)
     leaders_report_stall(b);
     lives_tick(b);
     seed_tick(b);
-    if (b->hosts[0]) meta_wait_tick(b->hosts[0]);
     ports_tick(b);
     if (b->params.shard == 0) topology_spread_again(b);
     membership_tick(b);
@@ -179,14 +183,14 @@ static void tick(struct broker *b)
 void broker_turn(struct broker *b, uint64_t now_ms)
 {
     bool was_frozen = b->now_ms && now_ms - b->now_ms >= BROKER_FROZEN_MS;
+    bool may_have_missed_changes = b->now_ms && now_ms + tick_interval_ms(b) >= b->tick_at_ms + TOPOLOGY_DOUBT_MS;
     b->now_ms = now_ms;
-    if (was_frozen) {
-        ports_topology_left(b);
-        leaders_suspend(b);
-    }
+    if (was_frozen || may_have_missed_changes) ports_topology_left(b);
+    if (was_frozen) leaders_suspend(b);
     if (!b->has_caught_up) set_spare_deadlines(b);
     meta_silence_turn(b);
     if (now_ms >= b->tick_at_ms) tick(b);
+    if (b->hosts[0] && now_ms >= meta_wait_deadline_ms(b->hosts[0])) meta_wait_tick(b->hosts[0]);
     census_turn(b);
     quota_turn(b, broker_queues);
     kafka_consumers_turn(b, broker_queues);
@@ -209,6 +213,8 @@ uint64_t broker_deadline_ms(const struct broker *b)
     uint64_t at = ports < b->tick_at_ms ? ports : b->tick_at_ms;
     uint64_t silence = meta_silence_deadline_ms(b);
     if (silence < at) at = silence;
+    uint64_t replies = b->hosts[0] ? meta_wait_deadline_ms(b->hosts[0]) : UINT64_MAX;
+    if (replies < at) at = replies;
     if (readers_deadline_ms(b) < at) at = readers_deadline_ms(b);
     uint64_t claims = memory_claims_deadline_ms(memory_account_of(b));
     if (claims < at) at = claims;

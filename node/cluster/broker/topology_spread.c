@@ -1,6 +1,7 @@
 /* Every shard's copy of the topology: shard 0 applies what the meta group commits and hands it to its siblings by
  * ring; when all have it, and the queues that they lead go by it, the node tells the meta leader. */
 #include "node/cluster/broker/broker_internal.h"
+#include "node/queue/port/rebind.h"
 #include "node/queue/port/redirect.h"
 #include "router/handover.h"
 #include "router/policy.h"
@@ -68,6 +69,7 @@ static void note_change(struct broker *b, struct slice bytes)
                                               : NULL;
     if (whole || command.type == TOPOLOGY_SITE) hosts_review_gates(b);
     if (declared) leaders_note_birth(b, declared);
+    rebind_note_change(b, whole ? NULL : &command);
     if (whole || command.type == TOPOLOGY_HANDOVER) note_move(b, whole ? NULL : &command);
     if (whole) {
         ports_topology_left(b);

@@ -14,7 +14,7 @@
 #include "node/queue/port/port.h"
 
 enum {
-    BROKER_TOPOLOGY_WAIT_MS = 2000, /* a change is answered when every connected node applied it, or after this */
+    BROKER_TOPOLOGY_WAIT_MS = 2000, /* the longest wait of a reply: for its own node, or after a change of a policy */
     BROKER_RECONCILE_MS = 300,      /* after deletes: how soon the leader looks for queues that are gone */
     BULK_BYTES = 128 << 10,         /* a delivery above this is large: a link cuts it into pieces */
 };
@@ -91,6 +91,10 @@ struct host {
     struct list held; /* meta group: struct held, replies that wait for the nodes to apply (meta_wait.c) */
     uint64_t applied_by[BROKER_NODES_MAX]; /* meta group: topology index each node has applied */
     uint64_t lost_at[BROKER_NODES_MAX];    /* meta group: the last answered topology index when its connection broke */
+    uint64_t lacks[BROKER_NODES_MAX];      /* meta group: it is not awaited until it has applied this topology index */
+    uint8_t former_leader;                 /* meta group: 0 once it has reported to this leader */
+    uint64_t former_leader_heard_ms;
+    uint64_t held_due_ms; /* meta group: meta_wait_deadline_ms() while replies are held */
     struct births births;
     bool has_led;
     bool reconcile_wanted;

@@ -1,5 +1,8 @@
-/* "declare-ok means: applied on every node that is reachable": the meta leader keeps its replies until the nodes that
- * are connected have told that they applied what the reply stands for, or a named time has passed. */
+/* "declare-ok means: applied on every node that keeps up": the meta leader keeps its replies until the nodes that
+ * are connected have told that they applied what the reply stands for. A node that takes too long is left behind, and
+ * keeps nobody waiting until it has caught up. */
+#include "node/queue/leader/meta_wait.h"
+
 #include "node/queue/leader/leader_internal.h"
 #include "replication/group/silence.h"
 #include "router/members.h"
@@ -11,7 +14,7 @@ struct held {
     struct mail *mail;
     uint8_t node; /* 0: a port of this node */
     uint64_t index;
-    uint64_t until_ms;
+    uint64_t since_ms;
 };
 
 /* A node whose connection has just broken may still lead queues, and needs time to suspend their limits
@@ -24,13 +27,18 @@ static bool may_enforce_old_policy(const struct host *h, unsigned node)
            topology_policy_index(b->params.topology) > h->lost_at[node];
 }
 
+/* A replica that is being filled keeps nobody waiting but its own clients, and neither does one that was left behind. */
+static bool is_awaited(const struct host *h, uint8_t node)
+{
+    return group_has_voter(h->group, node) && !broker_is_witness(h->broker, node) && !h->lacks[node];
+}
+
 /* `asker`: the node that waits for the reply; 0: this one. */
 static bool everywhere(struct host *h, uint64_t index, uint8_t asker)
 {
     struct broker *b = h->broker;
     for (unsigned node = 1; node < BROKER_NODES_MAX; node++) {
-        /* A replica that is being filled keeps nobody waiting but its own clients. */
-        bool awaited = node == asker || (group_has_voter(h->group, (uint8_t)node) && !broker_is_witness(b, node));
+        bool awaited = node == asker || is_awaited(h, (uint8_t)node);
         bool counts = node == b->params.node || (awaited && b->io->connected(b->io->self, (uint8_t)node));
         if (counts && h->applied_by[node] < index) return false;
         if (awaited && !counts && may_enforce_old_policy(h, node)) return false;
@@ -117,6 +125,37 @@ static void release(struct host *h, struct held *held)
     else b->io->post(b->io->self, shard, m);
 }
 
+/* A node that hears who leads the meta group asks before it relies on its topology again. */
+static void make_node_doubt(struct host *h, uint8_t node)
+{
+    struct mail *m = mail_create(MAIL_LEADER);
+    m->term = h->term;
+    m->leader.node = h->broker->params.node;
+    broker_send_mail(h->broker, node, m);
+}
+
+static void due_at(struct host *h, uint64_t at_ms)
+{
+    if (at_ms < h->held_due_ms) h->held_due_ms = at_ms;
+}
+
+/* The election has already waited for a leader that fell silent. */
+static void leave_lagging_nodes_behind(struct host *h, const struct held *held)
+{
+    struct broker *b = h->broker;
+    for (unsigned node = 1; node < BROKER_NODES_MAX; node++) {
+        if (node == b->params.node || h->applied_by[node] >= held->index || !is_awaited(h, (uint8_t)node)) continue;
+        if (!b->io->connected(b->io->self, (uint8_t)node)) continue;
+        uint64_t limit_ms = (node == h->former_leader ? h->former_leader_heard_ms : held->since_ms) + TOPOLOGY_LAG_MS;
+        if (b->now_ms < limit_ms) {
+            due_at(h, limit_ms);
+            continue;
+        }
+        h->lacks[node] = topology_index(b->params.topology);
+        make_node_doubt(h, (uint8_t)node);
+    }
+}
+
 bool meta_wait_hold(struct host *h, struct mail *m, uint8_t node)
 {
     uint64_t index = topology_index(h->broker->params.topology);
@@ -126,8 +165,8 @@ bool meta_wait_hold(struct host *h, struct mail *m, uint8_t node)
         return false;
     }
     struct held *held = mem_zalloc(sizeof *held);
-    *held =
-        (struct held){.mail = m, .node = node, .index = index, .until_ms = h->broker->now_ms + BROKER_TOPOLOGY_WAIT_MS};
+    *held = (struct held){.mail = m, .node = node, .index = index, .since_ms = h->broker->now_ms};
+    h->held_due_ms = 0;
     list_init(&held->link);
     list_append(&h->held, &held->link);
     return true;
@@ -136,19 +175,31 @@ bool meta_wait_hold(struct host *h, struct mail *m, uint8_t node)
 static void release_due(struct host *h)
 {
     uint64_t waiting = 0; /* bit per node: what follows for it stays behind */
+    h->held_due_ms = UINT64_MAX;
     LIST_FOR_SAFE(&h->held, link)
     {
         struct held *held = LIST_ITEM(link, struct held, link);
         uint64_t bit = UINT64_C(1) << held->node;
         if (waiting & bit) continue;
-        if (held->until_ms > h->broker->now_ms && !everywhere(h, held->index, held->node)) waiting |= bit;
-        else release(h, held);
+        uint64_t until_ms = held->since_ms + BROKER_TOPOLOGY_WAIT_MS;
+        leave_lagging_nodes_behind(h, held);
+        if (until_ms <= h->broker->now_ms || everywhere(h, held->index, held->node)) {
+            release(h, held);
+            continue;
+        }
+        waiting |= bit;
+        due_at(h, until_ms);
     }
 }
 
 void meta_wait_applied(struct host *h, uint8_t node, uint64_t index)
 {
     if (index > h->applied_by[node]) h->applied_by[node] = index;
+    if (node == h->former_leader) h->former_leader = 0;
+    if (h->lacks[node] && index >= h->lacks[node]) {
+        h->lacks[node] = 0;
+        make_node_doubt(h, node); /* Later changes may have been answered without it. */
+    }
     release_due(h);
 }
 
@@ -167,8 +218,24 @@ void meta_wait_tick(struct host *h)
     release_due(h);
 }
 
+uint64_t meta_wait_deadline_ms(const struct host *h)
+{
+    return list_empty(&h->held) ? UINT64_MAX : h->held_due_ms;
+}
+
+void meta_wait_note_leader(struct host *h)
+{
+    const struct broker *b = h->broker;
+    uint8_t leader = b->leaders[0].node;
+    uint64_t heard_ms = group_leader_contact_ms(h->group);
+    if (!leader || leader == b->params.node || !heard_ms || heard_ms == UINT64_MAX) return;
+    h->former_leader = leader;
+    h->former_leader_heard_ms = heard_ms;
+}
+
 void meta_wait_abandon(struct host *h)
 {
+    memset(h->lacks, 0, sizeof h->lacks);
     LIST_FOR_SAFE(&h->held, link)
     {
         struct held *held = LIST_ITEM(link, struct held, link);

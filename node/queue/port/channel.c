@@ -11,6 +11,7 @@
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
+#include "node/queue/port/rebind.h"
 #include "node/queue/port/unacked_budget.h"
 #include "replication/group/generation.h"
 #include "replication/sys/bulk_memory.h"
@@ -590,8 +591,11 @@ static void backend_change(void *self, struct backend_channel *c, const struct t
                            uint8_t delete_flags)
 {
     if (command->type == TOPOLOGY_QUEUE_DECLARE && command->exclusive) owner_begin(c->connection);
-    note_replica_limit(broker_of(self), command);
-    question_change(broker_of(self), c, command, delete_flags);
+    struct broker *b = broker_of(self);
+    note_replica_limit(b, command);
+    if (rebind_accept(b, c, command)) return;
+    question_change(b, c, command, delete_flags);
+    if (!broker_topology_is_fresh(b)) broker_topology_refresh(b); /* The next request may not need the meta group then. */
 }
 
 static struct blob *backend_large_blob(void *self, size_t size)

@@ -332,6 +332,7 @@ void question_ask_again(struct question *q);
 void question_claim(struct port *p, uint64_t queue); /* a client declares it: before the command that is answered */
 void question_change_again(struct question *q);      /* the same change, and its answer counts */
 void questions_tick(struct broker *b);
+void question_succeed(struct question *q);         /* answers and frees it */
 void questions_look_at_topology(struct broker *b); /* it has changed */
 
 /* ---------------------------------------------------------------- owners.c */
@@ -396,6 +397,13 @@ void census_add(struct broker *b, uint8_t what, struct slice name, int differenc
 uint64_t census_count(struct broker *b, uint8_t what, struct slice name);
 
 /* ---------------------------------------------------------------- ports.c */
+
+/* rebind.c */
+enum { REBIND_SLOTS = 256 };
+struct rebind {
+    struct list replies;                 /* questions */
+    uint64_t spread_at_ms[REBIND_SLOTS]; /* by the hash of a destination: from when on every node has its bindings */
+};
 
 /* What this room keeps of a shard. */
 struct ports {
@@ -466,6 +474,7 @@ struct ports {
     /* Changes wait for the nodes that are in touch with the meta leader. What changed before this node was (it
      * starts, its link breaks, the leader changes: a new era) is known after one question of the era was answered. */
     uint32_t topology_era, topology_fresh_era;
+    struct rebind rebind;
     bool refreshing;                      /* broker_topology_refresh() has asked */
     uint64_t refreshes, refresh_answered; /* how often it has asked, and the last of these that was answered */
 };

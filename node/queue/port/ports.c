@@ -9,6 +9,7 @@
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
+#include "node/queue/port/rebind.h"
 #include "node/queue/port/unacked_budget.h"
 #include "node/queue/port/stranded.h"
 #include "router/members.h"
@@ -37,6 +38,7 @@ void ports_open(struct broker *b)
     list_init(&ports->questions);
     list_init(&ports->behind);
     list_init(&ports->policy_waits);
+    list_init(&ports->rebind.replies);
     list_init(&ports->connections);
     list_init(&ports->redirect_waits);
     list_init(&ports->deletion_watchers);
@@ -98,6 +100,7 @@ void ports_flush(struct broker *b)
 {
     struct list *dirty = &b->ports->dirty;
     if (b->ports->has_outdated) ports_close_outdated(b);
+    rebind_flush(b);
     owners_turn(b);
     events_turn(b);
     patience_turn(b);
@@ -119,7 +122,8 @@ bool ports_have_work(const struct broker *b)
 {
     const struct ports *ports = b->ports;
     return !list_empty(&ports->dirty) || !list_empty(&ports->owners_asked) || pace_has_work(b) ||
-           readers_have_work(b) || admission_has_work(b) || ports->events.backlog;
+           readers_have_work(b) || admission_has_work(b) || ports->events.backlog ||
+           !list_empty(&ports->rebind.replies);
 }
 
 struct port *broker_port(struct broker *b, uint64_t id)
@@ -142,6 +146,8 @@ void ports_read_again(struct broker *b)
 
 void ports_leader_changed(struct broker *b, uint32_t group, bool known)
 {
+    bool leads_meta_group = group == 0 && b->leaders[0].node == b->params.node && b->params.shard == 0;
+    if (leads_meta_group) b->ports->topology_fresh_era = b->ports->topology_era; /* It has applied all before it leads. */
     b->ports->orphans_wanted |= !known;
     readers_leader_changed(b, group);
     b->ports->credit_version = UINT64_MAX; /* Chunks may have waited for a leader. */

@@ -104,6 +104,11 @@ static void touch_and_answer(struct question *q, const struct backend_reply *rep
     if (connection && connection->touched) connection->touched(connection->touched_arg);
 }
 
+void question_succeed(struct question *q)
+{
+    touch_and_answer(q, &(struct backend_reply){.code = REPLY_OK});
+}
+
 /* --- changes --- */
 
 static void send_change(struct question *q, struct broker *b)
@@ -136,7 +141,8 @@ void question_ask_again(struct question *q)
 bool broker_topology_is_fresh(struct broker *b)
 {
     uint8_t leader = b->leaders[0].node;
-    if (leader == b->params.node && b->params.shard == 0) return true; /* a leader has applied all before it leads */
+    bool is_alone = leader == b->params.node && b->params.shard == 0 && topology_member_count(b->params.topology) < 2;
+    if (is_alone) return true;
     return leader && b->ports->topology_fresh_era == b->ports->topology_era &&
            (leader == b->params.node || b->io->connected(b->io->self, leader));
 }
@@ -493,10 +499,10 @@ void questions_look_at_topology(struct broker *b)
     while (!list_empty(behind)) {
         struct question *q = LIST_ITEM(behind->next, struct question, port_link);
         if (q->topology_index > topology_index(b->params.topology)) return;
-        b->ports->topology_fresh_era = q->era;
+        if (q->era == b->ports->topology_era) b->ports->topology_fresh_era = q->era;
         if (q->of_broker) b->ports->refresh_answered = b->ports->refreshes;
         b->refreshed |= q->of_broker;
-        touch_and_answer(q, &(struct backend_reply){.code = REPLY_OK});
+        question_succeed(q);
     }
 }
 

@@ -1,5 +1,6 @@
 /* Chunks on their way into a group: which may pass which. */
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/meta_wait.h"
 #include "replication/group/group_internal.h"
 #include "router/topology_internal.h"
 #include "tests/unit/replication/group/group_bench.h"
@@ -259,6 +260,64 @@ static void a_policy_waits_for_a_node_that_was_just_cut_off(void **state)
     assert_false(reply_is_held(p));
 }
 
+static unsigned mails_to_peer, mails_to_asker;
+
+static bool only_the_peer_is_connected(void *self, uint8_t node)
+{
+    (void)self;
+    return node == PEER;
+}
+
+static void count_mail(void *self, uint8_t node, struct slice head, const struct part *parts, uint32_t count)
+{
+    (void)self, (void)head, (void)parts, (void)count;
+    ++*(node == PEER ? &mails_to_peer : &mails_to_asker);
+}
+
+/* Commits a change for a client of another node, and returns how long its reply waits. */
+static uint64_t wait_of_a_change_ms(struct place *p)
+{
+    enum { ASKER = 9 };
+    static const struct broker_io io = {.connected = only_the_peer_is_connected, .send = count_mail};
+    struct broker *b = &p->broker;
+    struct mail *m = mail_create(MAIL_WELCOME);
+    uint64_t began_ms = b->now_ms;
+    b->io = &io;
+    b->params.topology->index++;
+    mails_to_asker = 0;
+    if (!meta_wait_hold(p->host, m, ASKER)) broker_send_mail(b, ASKER, m);
+    while (!mails_to_asker) {
+        if (meta_wait_deadline_ms(p->host) > b->now_ms) b->now_ms = meta_wait_deadline_ms(p->host);
+        meta_wait_tick(p->host);
+    }
+    return b->now_ms - began_ms;
+}
+
+static void a_lagging_node_delays_one_change_and_is_awaited_again_when_it_has_caught_up(void **state)
+{
+    struct place *p = *state;
+    mails_to_peer = 0;
+    assert_int_equal(wait_of_a_change_ms(p), TOPOLOGY_LAG_MS);
+    assert_int_equal(mails_to_peer, 1);
+    uint64_t missed = p->broker.params.topology->index;
+    assert_int_equal(wait_of_a_change_ms(p), 0);
+    meta_wait_applied(p->host, PEER, missed - 1);
+    assert_int_equal(wait_of_a_change_ms(p), 0);
+    meta_wait_applied(p->host, PEER, missed);
+    assert_int_equal(mails_to_peer, 2);
+    assert_int_equal(wait_of_a_change_ms(p), TOPOLOGY_LAG_MS);
+}
+
+static void the_wait_for_the_former_leader_includes_the_election(void **state)
+{
+    enum { ELECTION_MS = 800 };
+    struct place *p = *state;
+    p->host->former_leader = PEER;
+    p->host->former_leader_heard_ms = p->broker.now_ms;
+    p->broker.now_ms += ELECTION_MS;
+    assert_int_equal(wait_of_a_change_ms(p), TOPOLOGY_LAG_MS - ELECTION_MS);
+}
+
 static bool only_node_9_is_connected(void *self, uint8_t node)
 {
     (void)self;
@@ -335,6 +394,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(new_settings_pass_the_copies_of_a_replay, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(backpressure_holds_only_batches_of_publishers_and_keeps_their_order,
                                         set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(a_lagging_node_delays_one_change_and_is_awaited_again_when_it_has_caught_up,
+                                        set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(the_wait_for_the_former_leader_includes_the_election, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_policy_waits_for_a_node_that_was_just_cut_off, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_reply_names_a_connected_leader_that_lacks_a_policy, set_up_host,
                                         tear_down_host),

@@ -9,6 +9,7 @@
 
 #include "node/queue/client/protocol.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/rebind.h"
 #include "router/members.h"
 
 enum { SELF = 1, OTHER = 2, LEADERS = 9 /* index of the leader's copy */, PATIENCE_MS = 60000 };
@@ -185,10 +186,55 @@ static void a_policy_change_waits_while_a_leader_lags(void **state)
     }
 }
 
+/* Returns true if the request is answered although the meta group is silent. */
+static bool is_answered_here(struct bench *b, const struct topology_command *command)
+{
+    const struct backend *backend = broker_connection_backend(b->connection);
+    b->replies = 0;
+    backend->change(backend->self, b->channel, command, 0);
+    rebind_flush(&b->broker);
+    if (b->replies) assert_int_equal(b->reply.reply_code, 0);
+    else question_free(b->channel->question);
+    return b->replies;
+}
+
+static void an_existing_binding_needs_no_other_node_unless_it_may_have_been_deleted(void **state)
+{
+    (void)state;
+    struct bench b;
+    struct topology_result result;
+    struct topology_command bind = {.type = TOPOLOGY_BIND,
+                                    .vhost = slice_str("/"),
+                                    .source = slice_str("amq.direct"),
+                                    .name = slice_str("amq.fanout"),
+                                    .to_exchange = true};
+    struct topology_command unbind = bind;
+    unbind.type = TOPOLOGY_UNBIND;
+    begin(&b);
+    apply(&b, LEADERS);
+    assert_false(is_answered_here(&b, &bind));
+    topology_apply(b.broker.params.topology, LEADERS + 1, &bind, &result);
+    assert_true(result.created);
+    rebind_note_change(&b.broker, &bind);
+    assert_false(is_answered_here(&b, &bind)); /* Other nodes may not have it yet. */
+    b.broker.now_ms += 2000;
+    assert_true(is_answered_here(&b, &bind));
+
+    question_declare_ahead(&b.broker, b.channel, &unbind);
+    assert_false(is_answered_here(&b, &bind));
+    question_free(LIST_ITEM(b.channel->ahead.next, struct question, ahead_link));
+    assert_true(is_answered_here(&b, &bind));
+
+    ports_topology_left(&b.broker);
+    assert_false(is_answered_here(&b, &bind));
+    end(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_policy_change_waits_while_a_leader_lags),
+        cmocka_unit_test(an_existing_binding_needs_no_other_node_unless_it_may_have_been_deleted),
         cmocka_unit_test(a_copy_that_is_behind_catches_up_first),
         cmocka_unit_test(a_copy_that_stays_behind_knows_nothing),
         cmocka_unit_test(who_leaves_meanwhile_is_forgotten),

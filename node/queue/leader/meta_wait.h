@@ -1,0 +1,24 @@
+/* How long a change of the topology waits for other nodes (docs/internals/decisions/0072-lagging-nodes.md). */
+#ifndef WARREN_NODE_QUEUE_LEADER_META_WAIT_H
+#define WARREN_NODE_QUEUE_LEADER_META_WAIT_H
+
+#include <stdint.h>
+
+struct host;
+
+enum {
+    /* A node that has not run, or has not heard the meta group's leader, for this long doubts its topology. Idle nodes
+     * do both every GROUP_IDLE_MS. */
+    TOPOLOGY_DOUBT_MS = 1150,
+    /* A change is answered without a node after this time, so the node doubts its topology by then. */
+    TOPOLOGY_LAG_MS = 1200,
+};
+
+/* Returns when the next held reply stops waiting for a node, or UINT64_MAX. Call meta_wait_tick() then. */
+uint64_t meta_wait_deadline_ms(const struct host *h);
+
+/* Notes when this replica of the meta group last heard its leader. If it is elected next, the wait for that node has
+ * begun then. Call it in every turn. */
+void meta_wait_note_leader(struct host *h);
+
+#endif
