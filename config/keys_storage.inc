@@ -1,6 +1,6 @@
 /* The keys of disk space, memory, the write-ahead log and scrubbing. */
 {"disk_free_limit.absolute", KEY_INTEGER, AT(disk_free_limit), "100MiB", 0, INT64_C(1) << 50,
- "The free disk space below which publishers are blocked on all nodes, in bytes. 0 disables the alarm. The default "
+ "The free disk space below which the node raises the disk alarm, in bytes. 0 disables the alarm. The default "
  "is at least one WAL file per shard.",
  .section = "Disk and memory"},
 {"disk_free_limit.relative", KEY_DECIMAL, AT(disk_free_relative), "0", 0, 100,

@@ -74,6 +74,7 @@ struct placement_plan {
     bool meta[PLAN_NODES];         /* One of the meta group does. */
     bool here[PLAN_NODES];         /* It is connected, so new replicas may go there. */
     bool lost[PLAN_NODES];         /* It has failed, and its replicas are given up. */
+    bool is_short[PLAN_NODES];     /* Its disk or memory alarm has lasted, so it has room for no replica. */
     uint8_t zone[PLAN_NODES];      /* 0: it shares a zone with no other node */
     uint8_t weight[PLAN_NODES];    /* how much it is preferred as a leader, below 32; 0: not at all */
     uint32_t cores[PLAN_NODES];    /* 0: it has not reported, and is taken to have room for everything */

@@ -56,7 +56,8 @@ static uint8_t refuge_for(const struct tally *t, uint32_t group, uint32_t at)
     return best;
 }
 
-/* Takes the replica that removes most of an excess, and the smallest of those that remove all of it. */
+/* Takes the replica that removes most of an excess, and the smallest of those that remove all of it. A node whose
+ * alarm has lasted gives up all replicas, because each of their groups has lost its margin. */
 static bool shed(const struct tally *t, struct placement_change *change)
 {
     const struct placement_plan *p = t->plan;
@@ -64,9 +65,10 @@ static bool shed(const struct tally *t, struct placement_change *change)
     uint64_t best_relief = 0;
     for (uint32_t group = 1; group < p->group_count; group++) {
         uint64_t bytes = p->facts[group].bytes;
-        for (uint32_t at = 0; bytes >= plan_large_bytes(p) && at < p->groups[group].count; at++) {
+        for (uint32_t at = 0; at < p->groups[group].count; at++) {
             uint8_t from = p->groups[group].nodes[at];
-            uint64_t relief = u64_min(bytes, excess_bytes(t, from));
+            uint64_t relief = bytes >= plan_large_bytes(p) ? u64_min(bytes, excess_bytes(t, from)) : 0;
+            if (p->is_short[from]) relief = bytes + 1;
             bool is_better = relief > best_relief || (relief == best_relief && bytes < p->facts[best.group].bytes);
             uint8_t to = relief && is_better ? refuge_for(t, group, at) : 0;
             if (!to) continue;

@@ -120,5 +120,5 @@ bool tally_has_room(const struct tally *t, uint32_t group, uint8_t node, unsigne
     const struct placement_plan *p = t->plan;
     uint64_t bytes = t->placed_bytes[node] + t->outgoing_bytes[node];
     if (!plan_has_bit(p->facts[group].outgoing | placement_nodes(&p->groups[group]), node)) bytes += p->facts[group].bytes;
-    return !p->cores[node] || bytes <= p->capacity[node] / 100 * percent;
+    return !p->is_short[node] && (!p->cores[node] || bytes <= p->capacity[node] / 100 * percent);
 }

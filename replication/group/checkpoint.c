@@ -3,6 +3,7 @@
 #include "base/fiber.h"
 #include "replication/group/cut.h"
 #include "replication/group/group_internal.h"
+#include "replication/group/space.h"
 #include "replication/store/transfer.h"
 #include "replication/store/damage.h"
 #include "replication/store/run.h"
@@ -16,7 +17,7 @@ static uint64_t wanted_from(const struct group *g, uint64_t first_index)
     for (uint32_t i = 0; g->leading && i < g->member_count; i++) {
         uint8_t node = g->members[i].node;
         uint64_t match = core_match_index(g->core, node);
-        bool follows = node != g->params.node && match >= first_index;
+        bool follows = node != g->params.node && match >= first_index && !space_peer_is_absent(g, node);
         if (follows && match < from && g->params.io->connected(g->params.io->self, node)) from = match;
     }
     return from >= first_index ? from : UINT64_MAX;

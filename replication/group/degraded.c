@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "replication/group/forced_term.h"
 #include "replication/group/group_internal.h"
+#include "replication/group/space.h"
 
 enum {
     STUCK_TIMEOUTS = 4, /* Connected servers have so many election timeouts to commit the next entry. */
@@ -37,9 +38,11 @@ static struct servers count_servers(const struct group *g)
             s.reaches_witness |= is_connected;
             continue;
         }
-        s.running += is_connected || !(g->params.witness->exited >> node & 1);
-        s.connected += is_connected;
-        s.answering += is_self || (is_connected && g->answered >> node & 1);
+        if (!space_peer_is_absent(g, node)) {
+            s.running += is_connected || !(g->params.witness->exited >> node & 1);
+            s.connected += is_connected;
+            s.answering += is_self || (is_connected && g->answered >> node & 1);
+        }
         uint64_t stored = is_self ? core_last_stored(g->core) : core_match_index(g->core, node);
         CHECK(s.count < GROUP_MEMBERS_MAX);
         uint32_t at = s.count++;

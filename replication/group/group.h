@@ -117,6 +117,8 @@ struct group_io {
     uint32_t (*placed_replicas)(void *self, uint32_t group);
     /* Returns the bytes that the node's disk has for entries that have reserved none (space.h). NULL: any number. */
     uint64_t (*catch_up_space)(void *self);
+    /* Returns a bit for each node that has an alarm, and that the group should continue without. May be NULL. */
+    uint64_t (*aside_nodes)(void *self, uint32_t group);
     /* This replica became a usable leader of `term` (everything before is applied), or ceased to be one. */
     void (*leading)(void *self, uint32_t group, uint64_t term, bool leads);
     /* Effects were appended to params.effects by an apply; carry them out (and clear) before the next apply. Leader

@@ -367,7 +367,8 @@ void timer_hears(struct group *g, const struct core_message *m);           /* be
 
 /* stall.c */
 bool stall_is_stalled(const struct group *g);                    /* as in struct group_disk */
-bool stall_peer_is_suspect(const struct group *g, uint8_t node); /* It has reported a stall a moment ago. */
+bool stall_is_aside(const struct group *g, uint8_t node);        /* See group_io.aside_nodes. */
+bool stall_peer_is_suspect(const struct group *g, uint8_t node); /* It is aside, or has reported a stall a moment ago. */
 void stall_report(struct group *g, uint8_t leader);              /* Call it for each message of a leader. */
 void stall_report_declined(struct group *g, uint8_t leader);     /* See space.h. */
 void stall_receive(struct group *g, uint8_t from, struct slice bytes);

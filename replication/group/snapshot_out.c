@@ -54,6 +54,7 @@ static bool is_dispensable(const struct group *g, uint8_t receiver)
     struct log_group_state state;
     uint32_t voters = 0, others = 0;
     if (!g->leading) return false;
+    if (stall_is_aside(g, receiver) && g->degraded.uses_witness) return true;
     log_group_state(g->params.log, g->params.id, &state);
     for (uint32_t i = 0; i < g->member_count; i++) {
         uint8_t node = g->members[i].node;

@@ -19,13 +19,18 @@ static void note_shortage(struct group *g, bool overdraws);
 void space_mark(const struct group *g, struct core_message *m)
 {
     if (!g->params.marks_unreserved || !*g->params.marks_unreserved || witness_is(g, m->peer)) return;
-    m->is_unreserved = is_behind(g, m);
+    m->is_unreserved = stall_is_aside(g, m->peer) || is_behind(g, m);
     m->is_needed = m->is_unreserved && is_needed(g, m->peer);
 }
 
 bool space_pauses_peer(const struct group *g, uint8_t node)
 {
     return g->now_ms < g->stall.declined_until_ms[node & 63] && !is_needed(g, node);
+}
+
+bool space_peer_is_absent(const struct group *g, uint8_t node)
+{
+    return g->now_ms < g->stall.declined_until_ms[node & 63] && stall_is_aside(g, node);
 }
 
 /* Entries alone might never fit, even those of queues that are empty by now. */
@@ -77,17 +82,19 @@ static bool is_behind(const struct group *g, const struct core_message *m)
     return bytes > CURRENT_LAG_BYTES;
 }
 
-/* A witness does not count, because a group that relies on it keeps a single copy of its messages. */
+/* Unless the node has stepped aside, a witness does not count, because a group that relies on it keeps a single copy of its messages. */
 static bool is_needed(const struct group *g, uint8_t node)
 {
     uint64_t voters = core_voters(g->core), progress_ms = u64_max(g->commit_moved_ms, g->elected_ms);
     if (!(voters >> (node & 63) & 1)) return false;
-    /* The others may be connected, and yet be frozen, behind or out of space themselves. */
-    if (g->commit < core_last_index(g->core) && g->now_ms >= progress_ms + g->params.election_timeout_ms) return true;
+    /* The others may be connected, and yet be frozen, behind or out of space themselves. A node that has stepped aside waits
+     * until they count as unhealthy, or one slow write there would fill its disk. */
+    bool is_aside = stall_is_aside(g, node);
+    if (!is_aside && g->commit < core_last_index(g->core) && g->now_ms >= progress_ms + g->params.election_timeout_ms) return true;
     int others = 0;
     for (uint64_t rest = voters; rest; rest &= rest - 1) {
         uint8_t voter = (uint8_t)__builtin_ctzll(rest);
-        if (voter == node || witness_is(g, voter)) continue;
+        if (voter == node || (witness_is(g, voter) && !is_aside)) continue;
         others += voter == g->params.node || g->params.io->connected(g->params.io->self, voter);
     }
     return others <= __builtin_popcountll(voters) / 2;

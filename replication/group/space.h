@@ -16,6 +16,9 @@ void space_mark(const struct group *g, struct core_message *m);
 /* Returns true while the leader sends `node` no entries. */
 bool space_pauses_peer(const struct group *g, uint8_t node);
 
+/* Returns whether `node` has stepped aside and declines entries. Nobody knows when it will take any again. */
+bool space_peer_is_absent(const struct group *g, uint8_t node);
+
 /* Handles the report of `node` that it has declined entries. The pause lasts until `until_ms`. */
 void space_note_declined(struct group *g, uint8_t node, uint64_t until_ms);
 

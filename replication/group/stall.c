@@ -1,5 +1,5 @@
 /* What a replica does while its node's disk hangs, and what a leader does for such a follower
- * (docs/internals/decisions/0023-stalled-disks.md). */
+ * (docs/internals/decisions/0023-stalled-disks.md). A node that steps aside for an alarm hands over in the same way. */
 #include "replication/group/group_internal.h"
 #include "replication/group/space.h"
 
@@ -16,6 +16,12 @@ enum {
 bool stall_is_stalled(const struct group *g)
 {
     return g->params.disk && g->params.disk->stalled;
+}
+
+bool stall_is_aside(const struct group *g, uint8_t node)
+{
+    const struct group_io *io = g->params.io;
+    return io->aside_nodes && io->aside_nodes(io->self, g->params.id) >> (node & 63) & 1;
 }
 
 /* --- the follower's report --- */
@@ -63,7 +69,7 @@ void stall_receive(struct group *g, uint8_t from, struct slice bytes)
 
 bool stall_peer_is_suspect(const struct group *g, uint8_t node)
 {
-    return g->now_ms < g->stall.suspect_until_ms[node & 63];
+    return g->now_ms < g->stall.suspect_until_ms[node & 63] || stall_is_aside(g, node);
 }
 
 /* --- the leader's handover --- */
@@ -96,6 +102,7 @@ static bool transfer_to_next(struct group *g, bool may_be_suspect)
     for (uint32_t tries = 0; tries < g->member_count; tries++) {
         const struct group_member *member = election_line(g, g->stall.next_place++ % g->member_count);
         if (!has_working_disk(g, member) || (!may_be_suspect && stall_peer_is_suspect(g, member->node))) continue;
+        if (!stall_is_stalled(g) && stall_is_aside(g, member->node)) continue;
         if (group_transfer_even_if_suspect(g, member->node) == 0) return true;
     }
     return false;
@@ -106,7 +113,7 @@ static bool transfer_to_next(struct group *g, bool may_be_suspect)
 void stall_hand_over(struct group *g)
 {
     struct group_stall *s = &g->stall;
-    if (!stall_is_stalled(g) || core_state(g->core) != CORE_LEADER) {
+    if (core_state(g->core) != CORE_LEADER || !(stall_is_stalled(g) || stall_is_aside(g, g->params.node))) {
         s->proof_is_current = false;
         return;
     }

@@ -29,7 +29,7 @@ CALLS = (
 
 # Names with a variable part: the file that has its values, and a pattern that captures them. None stands for ACTION.
 VARIANTS = {
-    "alarm %s": ("node/runtime/shard/alarm.c", r'now \? ("\w+" : "\w+"), now &'),
+    "alarm %s": ("node/runtime/shard/alarm.c", r'bits \? ("\w+" : "\w+"), now &'),
     "audit %s": None,
     "audit listeners %s": ("node/http/api/runtime.c", r'"listeners %s",(.*)'),
     "disk %s": ("node/queue/leader/forward_send.c", r'is_emergency \? (".*)'),

@@ -7,6 +7,7 @@
 #include "node/formats/amqp/method.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/amqp/session/session.h"
+#include "node/queue/port/alarms.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -294,7 +295,7 @@ static void settle(struct course_client *c, struct held h)
 
 static void settle_some(struct course_client *c)
 {
-    if (c->w->options.full_disks && !c->blocked && !c->finishing) return;
+    if (c->w->options.full_disks && !filling_has_alarm(c->w) && !c->finishing) return;
     for (unsigned i = 0; i < c->held_count;) {
         struct held h = c->held[i];
         if (h.act_ms > c->w->now_ms) {
@@ -517,7 +518,7 @@ void course_client_tick(struct course_client *c)
         hang_up(c);
         return;
     }
-    if (c->blocked != filling_blocks(c->w)) {
+    if (c->blocked != (alarms_block_connection(c->connection) != NULL)) {
         c->blocked = !c->blocked;
         session_block(c->session, c->blocked ? "low on disk" : NULL);
     }

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/connections.h"
-#include "node/queue/port/disk_credit.h"
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/engine/engine_internal.h"
 #include "replication/group/group.h"
@@ -57,7 +57,8 @@ static struct disk_room measure(struct sim_node *n)
                              .log_file_size = params->log_file_size,
                              .checkpoint_log_bytes = params->checkpoint_log_bytes,
                              .shard_count = n->shard_count,
-                             .was_low = n->room.low};
+                             .was_low = n->room.low,
+                             .was_nearly_full = n->room.nearly_full};
     for (uint16_t s = 0; s < n->shard_count; s++) {
         struct engine_disk_usage usage = engine_disk_usage(n->shards[s].engine);
         room.unsaved_bytes += usage.unsaved_bytes;
@@ -202,6 +203,28 @@ static void look(struct sim_node *n)
     }
 }
 
+static uint8_t report_of(const struct sim_node *n)
+{
+    return (n->room.low ? ALARM_DISK : 0) | (n->has_memory_alarm ? ALARM_MEMORY : 0) | (n->room.nearly_full ? ALARM_NEARLY_FULL : 0) |
+           (engine_disk_hangs_any(n->shards[0].engine) ? ALARM_STALLED : 0);
+}
+
+/* This stands for the alarm frames of node/runtime/shard/alarm.c. */
+static void hear_alarms(struct sim_shard *s)
+{
+    const struct world *w = s->node->w;
+    struct broker *b = engine_broker(s->engine);
+    uint8_t reports[ALARM_NODES] = {0};
+    for (uint8_t id = 1; id <= w->node_count; id++) {
+        const struct sim_node *n = w->nodes[id];
+        if (!n->running || n->removed || (n != s->node && !b->io->connected(b->io->self, n->member))) continue;
+        reports[n->member] = n == s->node || w->now_ms >= n->low_told_ms ? report_of(n) : b->alarms.reports[n->member];
+    }
+    for (unsigned member = 1; member < ALARM_NODES; member++)
+        if (reports[member] != b->alarms.reports[member]) alarms_report(b, member, reports[member], w->now_ms);
+    alarms_update(b);
+}
+
 /* At the beginning of a shard's turn. */
 void filling_turn(struct sim_shard *s)
 {
@@ -210,20 +233,22 @@ void filling_turn(struct sim_shard *s)
     if (!n->disk_bytes || n->ghost) return;
     if (fs_reserve_take_use(n->fs.reserve)) n->look_at_ms = 0;
     if (s->id == 0 && n->w->now_ms >= n->look_at_ms) look(n);
+    hear_alarms(s);
+    const struct alarm_state *alarms = &engine_broker(s->engine)->alarms;
     for (uint8_t node = 1; node <= n->w->node_count; node++) {
         const struct sim_node *other = n->w->nodes[node];
+        if ((alarms->spared & alarms->low_disks) >> other->member & 1) continue;
         if (other->running && (!bound || other->room.unanswered_bytes < bound)) bound = other->room.unanswered_bytes;
     }
-    engine_save_room(s->engine, n->room.near || filling_blocks(n->w));
+    engine_save_room(s->engine, n->room.near || alarms->low_disks);
     engine_set_disk_free_limit(s->engine, n->disk_limit);
     engine_set_disk_spare(s->engine, n->room.spare_bytes, n->room.loan_bytes, &n->compacting_bytes);
     n->has_disk_loan |= s->engine->disk.has_taken_loan;
     s->engine->disk.has_taken_loan = false;
-    disk_credit_note_alarm(engine_broker(s->engine), filling_blocks(n->w));
     broker_bound_unanswered(engine_broker(s->engine), bound);
 }
 
-bool filling_blocks(const struct world *w)
+bool filling_has_alarm(const struct world *w)
 {
     for (uint8_t node = 1; node <= w->node_count; node++) {
         const struct sim_node *n = w->nodes[node];

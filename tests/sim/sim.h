@@ -199,6 +199,7 @@ struct sim_node {
     struct disk *disk;
     uint64_t disk_bytes; /* 0: without end */
     uint64_t disk_limit, disk_ceiling, look_at_ms, low_told_ms;
+    bool has_memory_alarm;        /* The simulator says so. */
     bool checks_overdraft;        /* filling.c */
     bool may_be_behind;           /* filling.c: after a restart, or behind a slow network */
     bool has_disk_loan;           /* Forwarding or a compaction has taken one since the cluster was last healthy. */
@@ -429,7 +430,7 @@ struct disk_offer filling_offer(void *shard); /* engine_io.disk_offer */
 uint64_t filling_catch_up_space(void *shard); /* engine_io.catch_up_space */
 void filling_note(struct sim_node *n, const char *line); /* Call it for each line that the node logs. */
 void filling_no_room(struct sim_node *n);   /* a log finds none */
-bool filling_blocks(const struct world *w); /* publishers wait */
+bool filling_has_alarm(const struct world *w); /* of any disk */
 void filling_resume_check(struct world *w); /* The cluster is healthy, so no disk may fall far below its limit. */
 void filling_fates(struct world *w);
 bool filling_is_drained(const struct world *w); /* or disks do not fill */

@@ -6,10 +6,8 @@ bool upgrade_tells_levels(const struct world *w)
 {
     const struct sim_options *o = &w->options;
     if (o->replicas || o->features || o->logs) return true;
-    /* The controller would undo what the first two do; and it moves leaders, which nothing may do in a calm cluster.
-     * With full disks what a node has half received may leave it without room for good, and leaders that move make
-     * that frequent. */
-    return !o->trap && !o->membership && !o->calm && !o->full_disks;
+    /* The controller would undo what the first two do; and it moves leaders, which nothing may do in a calm cluster. */
+    return !o->trap && !o->membership && !o->calm;
 }
 
 /* Without a controller, the simulator records the founders' levels and raises the cluster's. */

@@ -178,6 +178,17 @@ def small_disk(node, size):
         subprocess.run(["umount", str(data)], check=False)
 
 
+@contextlib.contextmanager
+def small_disks(cluster, sizes):
+    """Restarts the nodes that are the keys of `sizes`, each on a file system of its size."""
+    with contextlib.ExitStack() as stack:
+        kit.terminate(*sizes)
+        for node, size in sizes.items():
+            stack.enter_context(small_disk(node, size))
+        kit.start(cluster, *sizes)
+        yield
+
+
 def occupy(node):
     """Somebody else takes what is left of the disk."""
     with contextlib.suppress(OSError), open(node.dir / "data" / "somebody_else", "wb", buffering=0) as file:

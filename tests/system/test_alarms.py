@@ -1,4 +1,4 @@
-"""Alarms: a node short of disk stops publishers of the whole cluster before anything is lost; consumers go on."""
+"""Alarms that block publishers before anything is lost, while consumers continue. test_stepping_aside.py has the others."""
 
 import contextlib
 

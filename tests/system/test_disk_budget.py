@@ -11,7 +11,7 @@ import pytest
 
 import kit
 from backup_kit import ctl, start
-from disk_kit import DISK_FREE_LIMIT, SMALL_BUDGET, small_disk
+from disk_kit import DISK_FREE_LIMIT, SMALL_BUDGET, small_disk, small_disks
 from queue_kit import STREAM, fill, ready
 from resource_kit import MIB
 from standby_kit import bring_up, pair, two_sites, wait_caught_up
@@ -74,7 +74,9 @@ def declare_fan_out(client, count, arguments):
 def test_fan_out_to_streams(way):
     """2 MB for 40 streams stop near the limit of one node's disk, and the rest arrives when streams are deleted"""
     count = 200
-    with with_small_disk(3) as (cluster, small), kit.connected(cluster.nodes[0]) as client, kit.connected(cluster.nodes[0]) as operator:
+    with kit.cluster(settings=SMALL_BUDGET) as cluster, small_disks(cluster, dict(zip(cluster.nodes, ("52m", "52m", "48m")))), \
+            kit.connected(cluster.nodes[0]) as client, kit.connected(cluster.nodes[0]) as operator:
+        small = cluster.nodes[2]
         declare_fan_out(client, 40, STREAM)
         kit.declare(client, "source", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "amq.fanout"})
         publisher, seen = kit.Publisher(client), []
@@ -193,7 +195,7 @@ def test_space_is_kept_for_a_large_dead_letter():
 
 
 def test_a_partial_purge_ends_the_alarm():
-    """Segments are compacted one at a time if each needs more space than the first bound leaves"""
+    """Segments are compacted one at a time if each needs more space than the grants leave"""
     with with_small_disk(1, {"cluster.groups": 1, "checkpoint.log_bytes": 6 * MIB}) as (_, node), kit.connected(node) as operator:
         for queue in "kept", "purged":
             kit.declare(operator, queue)

@@ -246,7 +246,7 @@ def sentences_of_node(call, member, data):
            f"{member['preferred_leader_of']}).{' It also leads the meta group.' if 0 in data['leads'] else ''}")
     node = call.api.find(path_of("nodes", member["name"])) or {}
     for resource in facts.alarms_of(node):
-        yield f"The node has a {resource} alarm{'' if member.get('witness') else ', so publishers are blocked on all nodes'}."
+        yield f"The node has a {resource} alarm.{'' if member.get('witness') else ' ' + facts.alarm_effect(node)}"
     if data["critical_for"] and member["running"]:
         yield (f"The node is not safe to stop: {len(data['critical_for'])} of its Raft groups would lose quorum until another node "
                "returns. shutdown refuses to stop it without --force.")

@@ -1,6 +1,7 @@
 """What `warrenctl recover` tells about conditions that block clients although no data is lost."""
 
 from ..cli import escape
+from ..client import facts
 from ..client.api import Api
 from ..cluster import catching_up
 from .recover_findings import Finding, Json, Option
@@ -11,7 +12,7 @@ def of_node(node: Json, is_standby: bool = False) -> list[Finding]:
     name, findings = escape.line(node["name"]), []
     remedy = ("Add space to that disk." if is_standby else
               "Free space on that disk, or let consumers shorten the queues. Consuming does not shorten a stream.")
-    effect = "The witness may fail." if node.get("witness") else "Publishers are blocked on all nodes."
+    effect = "The witness may fail." if node.get("witness") else facts.alarm_effect(node)
     if node.get("disk_free_alarm"):
         findings.append(Finding("disk_alarm", f"{name} has a disk alarm. {effect}",
                                 [Option(remedy, "nothing")]))

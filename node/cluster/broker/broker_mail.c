@@ -1,5 +1,6 @@
 /* Mail that came by ring or link, to the room that it is for. */
 #include "node/cluster/broker/broker_internal.h"
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/kafka_consumers.h"
 #include "node/queue/port/quota.h"
@@ -31,7 +32,7 @@ void broker_take_read(struct broker *b, struct mail *m)
     bool here = m->group < b->params.group_count && shard_of_group(b, m->group) == b->params.shard;
     uint8_t leader = here ? b->leaders[m->group].node : 0;
     bool may_forward = leader && leader != b->params.node && port_id_node(m->port) == b->params.node;
-    bool stalled = b->disk_stalled || m->avoids_own_disk;
+    bool stalled = b->disk_stalled || m->avoids_own_disk || (here && alarms_replica_may_lag(b, m->group));
     if (here && has_current_replica(b, m->group) && !(may_forward && stalled)) host_read(b->hosts[m->group], m);
     else if (may_forward) broker_send_mail(b, leader, m);
     else mail_destroy(m); /* it asks again */

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/u64.h"
 #include "node/cluster/control/control_internal.h"
+#include "node/queue/port/alarms.h"
 #include "node/system/logger/logger.h"
 #include "replication/store/transfer.h"
 #include "router/recreation.h"
@@ -122,15 +123,18 @@ static struct group_facts facts_of(struct broker *b, uint32_t group, uint64_t co
 /* While a node is down or drained, the others carry its load, and the figures say little about the time after it. */
 static void add_figures(struct broker *b, struct placement_plan *plan)
 {
+    enum { LASTING_ALARM_MS = 60000 };
     uint64_t connected = control_connected_nodes(b);
+    bool has_level = topology_level(b->params.topology) >= LEVEL_OF_VERSION_1_3;
     plan->scale_down = b->params.membership->scale_down;
     plan->keeps_load = false;
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         struct node_usage usage = broker_node_usage(b, node);
         plan->cores[node] = usage.cores;
         plan->capacity[node] = usage.capacity_bytes;
+        plan->is_short[node] = has_level && alarms_duration_ms(b, node) >= control_scaled_ms(b, LASTING_ALARM_MS);
         bool is_in_service = plan->here[node] && topology_member(b->params.topology, node)->state == MEMBER_IN;
-        plan->keeps_load |= plan->eligible[node] && !is_in_service;
+        plan->keeps_load |= plan->eligible[node] && (!is_in_service || alarms_node_is_aside(b, node));
     }
     for (uint32_t group = 1; group < plan->group_count; group++) plan->facts[group] = facts_of(b, group, connected);
 }

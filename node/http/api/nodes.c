@@ -21,6 +21,7 @@
 #include "node/http/stats/process.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/disk_credit.h"
 #include "router/members.h"
 
@@ -31,6 +32,7 @@ static void put_alarms(struct shard *s, void *arg)
     json_put(o, "being_drained", json_boolean(shard_drains(s) || shard_stopping(s)));
     json_put(o, "mem_alarm", json_boolean(alarms & ALARM_MEMORY));
     json_put(o, "disk_free_alarm", json_boolean(alarms & ALARM_DISK));
+    json_put(o, "stepped_aside", json_boolean(alarms_node_is_aside(shard_broker(s), shard_settings(s)->node)));
 }
 
 static void put_disk_wait(struct shard *s, void *arg)
@@ -45,6 +47,7 @@ static void put_machine(json_t *o, struct node *node)
     const struct node_settings *settings = node_settings(node);
     struct rusage usage = {0};
     getrusage(RUSAGE_SELF, &usage);
+    json_put(o, "disk_stalled", json_boolean(node_disk_hangs_any(node)));
     uint64_t files = process_open_files(), files_max = process_files_max();
     json_put(o, "fd_total", json_number(files_max));
     json_put(o, "fd_used", json_number(files));
@@ -231,6 +234,7 @@ static void add_absent(struct shard *s, void *arg)
         json_put(o, "witness", json_boolean(broker_is_witness(shard_broker(s), node)));
         json_put(o, "mem_alarm", json_boolean(shard_alarms(s, node) & ALARM_MEMORY));
         json_put(o, "disk_free_alarm", json_boolean(shard_alarms(s, node) & ALARM_DISK));
+        json_put(o, "stepped_aside", json_boolean(alarms_node_is_aside(shard_broker(s), node)));
         json_put(o, "partitions", json_array());
         json_put(o, "cluster_links", json_array());
         json_array_append_new(array, o);

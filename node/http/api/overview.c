@@ -37,6 +37,11 @@ static json_t *tags_json(const struct config_pair *tags)
     return o;
 }
 
+static void put_blocked_groups(struct shard *s, void *overview)
+{
+    json_put(overview, "alarm_blocked_groups", json_integer(shard_broker(s)->alarms.blocked_groups));
+}
+
 static void put_identity(json_t *o, struct http *h)
 {
     const struct http_params *p = &h->params;
@@ -48,6 +53,7 @@ static void put_identity(json_t *o, struct http *h)
     json_put(o, "product_version", json_string(p->version));
     json_put(o, "rabbitmq_version", json_string(p->version));
     program_put(o);
+    shard_call_any(node_shard(p->node, 0), put_blocked_groups, o);
     json_put(o, "cluster_name", cluster_name_json(h));
     const char *queue_type = p->config->default_queue_type;
     json_put(o, "default_queue_type", json_string(*queue_type ? queue_type : "classic"));

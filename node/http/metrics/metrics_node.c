@@ -277,6 +277,11 @@ bool scrape_node(struct scrape *s, struct exposition *e)
     if (scrape_has(s, "node_metrics")) expose_limits(e, s->http);
     if (s->kind == SCRAPE_DETAILED) return false;
     expose_alarms(e, &s->totals);
+    struct exposition own = {e->out, "warren_"};
+    expose(&own, "stepped_aside", "gauge", "1 while this node has a disk or memory alarm, and its Raft groups continue without it",
+           s->totals.stepped_aside);
+    expose(&own, "alarm_blocked_groups", "gauge", "Raft groups whose publishers are blocked by an alarm",
+           s->totals.alarm_blocked_groups);
     struct exposition process = {e->out, "process_"};
     expose(&process, "start_time_seconds", "gauge", "Start time of the process since unix epoch in seconds",
            node_started_ms(s->http->params.node) / 1000);

@@ -12,6 +12,7 @@
 #include "node/http/state/shards.h"
 #include "node/queue/machine/usage.h"
 #include "node/queue/leader/leader.h"
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/kafka_consumers.h"
 #include "router/creator.h"
 #include "router/policy.h"
@@ -118,6 +119,7 @@ static void add(struct walk *w, struct shard *s, const struct queue_record *reco
     if (l->count == l->capacity) l->items = mem_grow(l->items, &l->capacity, l->count + 1, sizeof *l->items);
     struct queue_facts *q = &l->items[l->count++];
     struct queue_machine *m = broker_queues(shard_broker(s), record->group);
+    if (m && alarms_replica_may_lag(shard_broker(s), record->group)) m = NULL;
     *q = (struct queue_facts){.id = record->id,
                               .group = record->group,
                               .leader = broker_leader(shard_broker(s), record->group),

@@ -6,6 +6,7 @@
 #include "node/http/request/interruption.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
+#include "node/queue/port/alarms.h"
 
 enum { ASK_TIMEOUT_MS = 1000, TIMEOUT_MS = 2000, POLL_MAX_MS = 32 };
 
@@ -31,7 +32,7 @@ static void check_shard(struct shard *s, void *arg)
     for (uint32_t id = shard_id(s); id < b->group_count && !b->behind; id += shard_settings(s)->shard_count) {
         const struct group *group = broker_group(shard_broker(s), id);
         struct group_status status;
-        if (!group) continue;
+        if (!group || alarms_replica_may_lag(shard_broker(s), id)) continue;
         group_status(group, &status);
         b->behind = !status.dropped && status.applied_index < b->commit_indexes[id];
     }

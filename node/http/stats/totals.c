@@ -4,6 +4,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/protocols/stream/listing.h"
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/kafka_consumers.h"
 
 struct gathering {
@@ -62,6 +63,8 @@ static void gather(struct shard *s, void *arg)
     t->disk_alarm |= shard_alarms(s, settings->node) & ALARM_DISK;
     t->memory_alarm |= shard_alarms(s, settings->node) & ALARM_MEMORY;
     if (shard_id(s) == 0) {
+        t->stepped_aside = alarms_node_is_aside(b, settings->node);
+        t->alarm_blocked_groups = b->alarms.blocked_groups;
         t->topology_changes = topology_index(broker_topology(b));
         t->queues = topology_queue_count(broker_topology(b));
         t->exchanges = topology_exchange_count(broker_topology(b));

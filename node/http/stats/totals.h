@@ -24,7 +24,8 @@ struct totals {
     struct group_figures groups;           /* of all replicas */
     struct queue_machine_figures machines; /* of all replicas; timers, postponed and mqtt_* of those led */
     uint64_t groups_led;
-    bool disk_alarm, memory_alarm; /* of this node */
+    uint32_t alarm_blocked_groups;
+    bool disk_alarm, memory_alarm, stepped_aside; /* of this node */
 };
 void totals_gather(struct http *h, struct totals *t);
 

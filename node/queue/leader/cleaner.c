@@ -123,7 +123,8 @@ static bool reserve_space(struct host *h)
     struct cleaner *c = &h->cleaner;
     uint64_t cost = (uint64_t)c->chunk->size * DISK_COST_WRITES;
     if (c->chunk->size < CHUNK_HEADER_SIZE + RUN_LINE_SIZE) return true;
-    if (!disk_credit_charge(b, cost) && (disk_credit_offer(b).overdraft < cost || !disk_credit_overdraw(b, cost)))
+    if (!disk_credit_charge(b, h->id, cost) &&
+        (disk_credit_offer(b, h->id).overdraft < cost || !disk_credit_overdraw(b, h->id, cost)))
         return false;
     c->charge = cost;
     return true;

@@ -237,7 +237,7 @@ void forward_send_lane_grew(struct host *h, uint64_t target, uint32_t group)
 static uint32_t loan_limit(const struct host *h, const struct sending_lane *lane, uint64_t target)
 {
     uint64_t share = lane->loan_cost * h->forwarding.sending.lanes.count;
-    struct disk_offer offer = disk_credit_offer(h->broker);
+    struct disk_offer offer = disk_credit_offer(h->broker, lane->group);
     if (!(target & (TARGET_HAS_CONSUMERS | TARGET_DEAD_LETTERS)) && offer.spare < share) return 0;
     bool fans_out = queue_machine_lane_fans_out(h->queues, lane->target, lane->taken);
     return forward_loan_limit(&lane->loan, target, fans_out, offer.spare >= lane->loan_cost / DISK_COST_WRITES,
@@ -423,7 +423,7 @@ static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, c
             break;
         }
     }
-    bool fits = disk_credit_charge(h->broker, cost);
+    bool fits = disk_credit_charge(h->broker, lane->group, cost);
     if (fits) {
         launch(h, lane, batch->number, bytes, targets);
         lane->disk_cost = cost;
@@ -455,7 +455,7 @@ static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, str
     uint32_t count = batch->commands.count;
     uint64_t cost = disk_cost_of(batch), all_lanes = cost * h->forwarding.sending.lanes.count;
     if (!peer->starved_ms) peer->starved_ms = b->now_ms;
-    struct disk_offer offer = disk_credit_offer(b);
+    struct disk_offer offer = disk_credit_offer(b, lane->group);
     bool is_emergency = offer.overdraft < (count == 1 ? cost : all_lanes);
     if (is_emergency && b->now_ms - peer->starved_ms < EMERGENCY_MS) return false;
     if (is_emergency || lane->drained) warn_of_space(h, peer, cost, false);
@@ -467,7 +467,7 @@ static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, str
         lane->is_probing = true;
         return true;
     }
-    if (!disk_credit_overdraw(b, cost)) return false;
+    if (!disk_credit_overdraw(b, lane->group, cost)) return false;
     if (is_emergency) forward_loan_take(&lane->loan, lane->drained, count, b->now_ms);
     else peer->starved_ms = 0;
     warn_of_space(h, peer, cost, is_emergency);

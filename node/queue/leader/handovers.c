@@ -99,11 +99,11 @@ static void change_topology(struct effort *e, enum step step, struct topology_co
 
 /* Raises the reservation for the target's copy to that of a state of this size. Consumers cannot reach a frozen queue,
  * so it could keep a disk full for ever, and may borrow the space. */
-static bool reserve_disk(struct effort *e, uint64_t bytes, bool is_frozen)
+static bool reserve_disk(struct effort *e, uint32_t target, uint64_t bytes, bool is_frozen)
 {
     struct broker *b = e->host->broker;
     uint64_t more = u64_max(e->disk_bytes, DISK_COST_WRITES * bytes) - e->disk_bytes;
-    if (!disk_credit_charge(b, more) && !(is_frozen && disk_credit_overdraw(b, more))) return false;
+    if (!disk_credit_charge(b, target, more) && !(is_frozen && disk_credit_overdraw(b, target, more))) return false;
     e->disk_bytes += more;
     return true;
 }
@@ -133,7 +133,8 @@ static enum handover_obstacle find_obstacle(struct effort *e, const struct queue
     if (!b->leaders[queue->handover.target].node || !broker_group_is_led(b, queue->handover.target) ||
         topology_group_is_too_small(b->params.topology, queue->handover.target, &wish))
         return OBSTACLE_TARGET;
-    bool fits = !disk_credit_has_alarm(b) && reserve_memory(e, bytes, false) && reserve_disk(e, bytes, false);
+    bool fits = !disk_credit_has_alarm(b) && reserve_memory(e, bytes, false) &&
+                reserve_disk(e, queue->handover.target, bytes, false);
     return fits ? OBSTACLE_NONE : OBSTACLE_RESOURCES;
 }
 
@@ -205,7 +206,8 @@ static void send_queue(struct effort *e, const struct handover_status *status)
         disk_credit_settle(h->broker, e->disk_bytes);
         e->disk_bytes = 0;
     }
-    if (is_complete && (is_first || reserve_disk(e, state.size, true))) post_queue(e, status, buf_slice(&state));
+    if (is_complete && (is_first || reserve_disk(e, status->target, state.size, true)))
+        post_queue(e, status, buf_slice(&state));
     if (!is_complete && e->reader.bytes) {
         h->handovers.is_due = true;
     } else {

@@ -8,6 +8,7 @@
 #define WARREN_NODE_MAIL_POST_H
 
 #include "node/queue/machine/port_id.h"
+#include "node/queue/mail/alarm_state.h"
 #include "node/queue/mail/disk_offer.h"
 #include "node/queue/mail/mail.h"
 #include "router/topology.h"
@@ -106,6 +107,7 @@ struct broker {
     bool (*awaits_recovery)(void *standby); /* Shard 0: the meta group was forced, and has yet to record that. May be NULL. */
     void *standby;
 
+    struct alarm_state alarms;                /* node/queue/port */
     struct ports *ports;                      /* node/queue/port */
     struct host **hosts;                      /* node/queue/leader: per group, NULL when not on this shard */
     struct list awake;                        /* node/queue/leader: hosts that have something to do, or soon may */

@@ -1,5 +1,6 @@
 /* Holds a port's chunks back until their disk space is reserved (disk_credit.h), and the copies of a large message
  * until it is their turn (fanout.h). A held chunk has never been sent. */
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/key_order.h"
 #include "node/queue/port/port_internal.h"
@@ -51,7 +52,7 @@ static bool charge(struct port *p, uint64_t cost)
     if (!cost) return true;
     uint8_t leader = b->leaders[p->group].node;
     if (disk_credit_is_short(b) && (!leader || disk_credit_is_silent(b, leader))) return false;
-    return disk_credit_charge(b, cost);
+    return disk_credit_charge(b, p->group, cost);
 }
 
 bool admission_awaits_space(const struct port *p)
@@ -85,6 +86,7 @@ void admission_add(struct port *p, struct blob *blob)
     struct sent_chunk chunk = {blob, p->last_number, a->cost ? a->cost + (uint64_t)DISK_COST_WRITES * blob->size : 0};
     if (a->targets > FANOUT_FREE_TARGETS) chunk.turn_bytes = a->targets * FANOUT_TARGET_BYTES;
     a->cost = a->targets = 0;
+    if (chunk.disk_cost && p->channel) alarms_note_publish(p->channel->connection, p->group);
     if (!chunk.turn_bytes && list_empty(&a->held) && charge(p, chunk.disk_cost)) admit(p, chunk);
     else hold(p, chunk, NULL);
     if (chunk.turn_bytes) try_again(p->broker);
@@ -96,6 +98,7 @@ void admission_add_copy(struct port *p, struct fanout_copy *copy)
     uint64_t cost = p->admission.cost + DISK_COST_WRITES * fanout_copy_bytes(copy);
     uint64_t turn_bytes = fanout_copy_bytes(copy) + (p->admission.targets * FANOUT_TARGET_BYTES);
     p->admission.cost = p->admission.targets = 0;
+    if (p->channel) alarms_note_publish(p->channel->connection, p->group);
     hold(p, (struct sent_chunk){.last = ++p->last_number, .disk_cost = cost, .turn_bytes = turn_bytes}, copy);
     try_again(p->broker);
 }

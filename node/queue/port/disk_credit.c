@@ -1,6 +1,7 @@
 #include "node/queue/port/disk_credit.h"
 
 #include "base/u64.h"
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/disk_grants.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
@@ -23,6 +24,7 @@ struct grant {
     uint64_t bytes;     /* that were left when it arrived */
     uint64_t loan_limit;     /* for `charged`, if the space that the node has lent may be used */
     struct disk_offer offer; /* as limits for `charged`; nothing of it is reserved */
+    uint64_t exempt;    /* charged since the last request, for groups in which the node has stepped aside */
     uint64_t asked_ms;  /* of the last request */
     uint64_t asked_for; /* the sum that demand() returned at that time */
     unsigned requests;  /* in a row for the same */
@@ -34,7 +36,7 @@ struct grant {
 struct disk_credit {
     uint64_t charged, settled; /* since the start */
     uint64_t wanted;           /* the smallest charge that was refused in this version, or 0 */
-    uint64_t limit, renew_at;  /* the lowest of all grants that bind */
+    uint64_t limit, renew_at;  /* the lowest of all grants that bind every group */
     uint64_t version;
     uint64_t wanted_loan, wanted_loan_ms; /* the smallest overdraft that was refused since the last one fitted, or 0 */
     struct {
@@ -43,7 +45,6 @@ struct disk_credit {
         uint64_t wanted, wanted_ms; /* the last charge, if it was refused */
     } local;                        /* These lower the grant of the shard's own node instead of raising `charged`. */
     uint8_t shortest_node;
-    bool has_alarm;
     struct grant grants[BROKER_NODES_MAX];
     struct disk_grants given, lent;
 };
@@ -63,11 +64,61 @@ void disk_credit_close(struct broker *b)
     mem_free(b->ports->disk_credit);
 }
 
-bool disk_credit_charge(struct broker *b, uint64_t bytes)
+/* Returns the nodes whose grants do not bind some group. */
+static uint64_t partly_exempt_nodes(const struct broker *b)
+{
+    return b->alarms.spared & b->alarms.low_disks;
+}
+
+/* A leader cannot decline an entry, so its grant binds until it has handed over. */
+static uint64_t exempt_nodes(const struct broker *b, uint32_t group)
+{
+    if (!partly_exempt_nodes(b)) return 0;
+    return alarms_spared_nodes(b, group) & partly_exempt_nodes(b) & ~(UINT64_C(1) << b->leaders[group].node);
+}
+
+static bool binds(const struct disk_credit *c, const struct grant *g, uint64_t exempt)
+{
+    return g->binds && !(exempt >> (g - c->grants) & 1);
+}
+
+static uint64_t limit_without(const struct broker *b, uint64_t exempt, uint8_t *shortest_node)
+{
+    const struct disk_credit *c = b->ports->disk_credit;
+    uint64_t limit = c->limit;
+    for (uint64_t nodes = partly_exempt_nodes(b) & ~exempt; nodes; nodes &= nodes - 1) {
+        uint8_t node = (uint8_t)__builtin_ctzll(nodes);
+        if (!c->grants[node].binds || c->grants[node].limit >= limit) continue;
+        limit = c->grants[node].limit;
+        if (shortest_node) *shortest_node = node;
+    }
+    return limit;
+}
+
+static void extend(struct grant *g, uint64_t bytes)
+{
+    g->limit += bytes;
+    g->loan_limit += bytes;
+    g->offer = (struct disk_offer){g->limit, g->offer.overdraft + bytes, g->offer.spare + bytes, g->offer.lendable + bytes};
+}
+
+/* The grants of the exempt nodes move along, so that they stay whole for the groups that need those nodes. */
+static void add_charge(struct disk_credit *c, uint64_t bytes, uint64_t exempt)
+{
+    c->charged += bytes;
+    for (; exempt; exempt &= exempt - 1) {
+        struct grant *g = &c->grants[__builtin_ctzll(exempt)];
+        extend(g, bytes);
+        g->exempt += bytes;
+    }
+}
+
+bool disk_credit_charge(struct broker *b, uint32_t group, uint64_t bytes)
 {
     struct disk_credit *c = b->ports->disk_credit;
-    bool fits = !bytes || c->charged + bytes <= c->limit;
-    if (fits) c->charged += bytes;
+    uint64_t exempt = exempt_nodes(b, group);
+    bool fits = !bytes || c->charged + bytes <= limit_without(b, exempt, &c->shortest_node);
+    if (fits) add_charge(c, bytes, exempt);
     else if (!c->wanted || bytes < c->wanted) c->wanted = bytes;
     return fits;
 }
@@ -95,12 +146,13 @@ static uint64_t less(uint64_t a, uint64_t b)
     return a - u64_min(a, b);
 }
 
-struct disk_offer disk_credit_offer(const struct broker *b)
+struct disk_offer disk_credit_offer(const struct broker *b, uint32_t group)
 {
     const struct disk_credit *c = b->ports->disk_credit;
-    struct disk_offer offer = {less(c->limit, c->charged), UINT64_MAX, UINT64_MAX, UINT64_MAX};
+    uint64_t exempt = exempt_nodes(b, group);
+    struct disk_offer offer = {less(limit_without(b, exempt, NULL), c->charged), UINT64_MAX, UINT64_MAX, UINT64_MAX};
     for (const struct grant *g = c->grants; g < c->grants + BROKER_NODES_MAX; g++) {
-        if (!g->binds) continue;
+        if (!binds(c, g, exempt)) continue;
         offer.overdraft = u64_min(offer.overdraft, less(g->offer.overdraft, c->charged));
         offer.spare = u64_min(offer.spare, less(g->offer.spare, c->charged));
         offer.lendable = u64_min(offer.lendable, less(g->offer.lendable, c->charged));
@@ -108,14 +160,15 @@ struct disk_offer disk_credit_offer(const struct broker *b)
     return offer;
 }
 
-bool disk_credit_overdraw(struct broker *b, uint64_t bytes)
+bool disk_credit_overdraw(struct broker *b, uint32_t group, uint64_t bytes)
 {
     struct disk_credit *c = b->ports->disk_credit;
+    uint64_t exempt = exempt_nodes(b, group);
     bool fits = true;
     for (const struct grant *g = c->grants; g < c->grants + BROKER_NODES_MAX; g++)
-        fits &= !g->binds || c->charged + bytes <= g->loan_limit;
+        fits &= !binds(c, g, exempt) || c->charged + bytes <= g->loan_limit;
     if (fits) {
-        c->charged += bytes;
+        add_charge(c, bytes, exempt);
         if (bytes >= c->wanted_loan) c->wanted_loan = 0;
     } else if (!c->wanted_loan || bytes <= c->wanted_loan) {
         c->wanted_loan = bytes;
@@ -148,13 +201,15 @@ static uint64_t renewal_point(const struct grant *g)
     return g->limit - g->bytes / 2;
 }
 
-static void combine_grants(struct ports *ports)
+static void combine_grants(const struct broker *b)
 {
+    struct ports *ports = b->ports;
     struct disk_credit *c = ports->disk_credit;
     uint64_t before = c->limit, smallest = CHUNK_COST_MAX;
     c->limit = c->renew_at = UINT64_MAX;
     for (unsigned node = 1; node < BROKER_NODES_MAX; node++) {
         const struct grant *g = &c->grants[node];
+        if (partly_exempt_nodes(b) >> node & 1) continue;
         if (g->binds && renewal_point(g) < c->renew_at) c->renew_at = renewal_point(g);
         if (g->binds && g->bytes < smallest) smallest = g->bytes;
         if (!g->binds || g->limit >= c->limit) continue;
@@ -191,6 +246,7 @@ static void request(struct broker *b, uint8_t node)
     g->requests = c->wanted && g->asked_for == demand(c) ? g->requests + 1 : 1;
     g->is_awaited = true;
     g->asked_ms = b->now_ms;
+    g->exempt = 0;
     g->asked_for = demand(c);
     uint64_t unsettled = c->charged - c->settled, wanted = c->wanted;
     if (node == b->params.node) {
@@ -238,10 +294,11 @@ static void take_grant(struct broker *b, uint8_t node, struct reader *r)
     g->limit = limit;
     g->loan_limit = loan_limit;
     g->offer = (struct disk_offer){limit, overdraft, spare, lendable};
-    g->bytes = limit > c->charged ? limit - c->charged : 0;
+    extend(g, g->exempt);
+    g->bytes = less(g->limit, c->charged);
     g->is_awaited = false;
     g->binds = g->has_replied = true;
-    combine_grants(b->ports);
+    combine_grants(b);
 }
 
 bool disk_credit_charge_local(struct broker *b, uint64_t bytes)
@@ -257,7 +314,7 @@ bool disk_credit_charge_local(struct broker *b, uint64_t bytes)
         c->local.unreported += bytes;
         g->limit -= bytes;
         g->bytes = less(g->bytes, bytes);
-        combine_grants(b->ports);
+        combine_grants(b);
     }
     if (!g->is_awaited) request(b, b->params.node);
     return fits;
@@ -293,20 +350,21 @@ void disk_credit_node_up(struct broker *b, uint8_t node)
     request(b, b->params.node);
     c->grants[node] = (struct grant){.limit = c->charged, .binds = disk_credit_is_short(b)};
     request(b, node);
-    combine_grants(b->ports);
+    combine_grants(b);
 }
 
-void disk_credit_note_alarm(struct broker *b, bool has_alarm)
+void disk_credit_follow_alarms(struct broker *b)
 {
     struct disk_credit *c = b->ports->disk_credit;
-    for (uint8_t node = 1; has_alarm && !c->has_alarm && node < (uint8_t)BROKER_NODES_MAX; node++)
+    if (!b->io->disk_offer) return;
+    for (uint8_t node = 1; b->alarms.low_disks && node < (uint8_t)BROKER_NODES_MAX; node++)
         if (c->grants[node].binds && !c->grants[node].is_awaited) request(b, node);
-    c->has_alarm = has_alarm;
+    combine_grants(b);
 }
 
 bool disk_credit_has_alarm(const struct broker *b)
 {
-    return b->ports->disk_credit->has_alarm;
+    return b->alarms.blocking_alarms & ALARM_DISK;
 }
 
 void disk_credit_flush(struct broker *b)
@@ -315,6 +373,7 @@ void disk_credit_flush(struct broker *b)
     for (uint8_t node = 1; node < BROKER_NODES_MAX && c->charged + c->wanted > c->renew_at; node++) {
         const struct grant *g = &c->grants[node];
         bool has_changed = g->asked_for != demand(c);
+        if (partly_exempt_nodes(b) >> node & 1) continue;
         if (g->binds && !g->is_awaited && has_changed && c->charged + c->wanted > renewal_point(g)) request(b, node);
     }
 }
@@ -336,7 +395,7 @@ void disk_credit_tick(struct broker *b)
             request(b, node);
         }
     }
-    combine_grants(b->ports);
+    combine_grants(b);
     if (b->now_ms - c->wanted_loan_ms >= LOAN_WANTED_MS) c->wanted_loan = 0;
     c->wanted = 0; /* Whoever still waits asks again. */
     c->version++;

@@ -2,7 +2,8 @@
  * (docs/internals/decisions/0047-disk-credit.md).
  *
  * Each shard holds a grant from each node, and renews it before it runs out. A cost is charged against all grants, and
- * settled when the group has applied the messages, because the nodes then see it on their own disks.
+ * settled when the group has applied the messages, because the nodes then see it on their own disks. A node that has stepped
+ * aside in the group is left out (alarms.h).
  *
  * Thread: the shard's. Shard 0 grants for its node. */
 #ifndef WARREN_NODE_QUEUE_PORT_DISK_CREDIT_H
@@ -16,8 +17,8 @@ enum { DISK_COST_WRITES = 2 }; /* A message is written to the log, and then to a
 void disk_credit_open(struct broker *b);
 void disk_credit_close(struct broker *b);
 
-/* Charges `bytes` and returns true, or returns false and asks the nodes for them. */
-bool disk_credit_charge(struct broker *b, uint64_t bytes);
+/* Charges `bytes` for messages to `group` and returns true, or returns false and asks the nodes for them. */
+bool disk_credit_charge(struct broker *b, uint32_t group, uint64_t bytes);
 void disk_credit_settle(struct broker *b, uint64_t bytes);
 /* The same for a file on this node's disk only. */
 bool disk_credit_charge_local(struct broker *b, uint64_t bytes);
@@ -28,9 +29,9 @@ bool disk_credit_is_short(const struct broker *b);
 bool disk_credit_is_silent(const struct broker *b, uint8_t node);
 /* Messages that keep a disk full until they are forwarded may exceed the grants. Returns this shard's part of the smallest
  * offers, as a guide to the size of a batch. */
-struct disk_offer disk_credit_offer(const struct broker *b);
+struct disk_offer disk_credit_offer(const struct broker *b, uint32_t group);
 /* Is like disk_credit_charge(), but uses the space that the nodes can lend. */
-bool disk_credit_overdraw(struct broker *b, uint64_t bytes);
+bool disk_credit_overdraw(struct broker *b, uint32_t group, uint64_t bytes);
 /* Changes whenever a refused charge is worth another attempt. */
 uint64_t disk_credit_version(const struct broker *b);
 /* Returns the node with the smallest grant. */
@@ -51,8 +52,10 @@ uint64_t disk_cost_in_queue(const struct broker *b, uint64_t queue, uint64_t mes
 void disk_credit_node_up(struct broker *b, uint8_t node);
 void disk_credit_flush(struct broker *b);
 void disk_credit_tick(struct broker *b);
-/* A disk alarm on any node renews all grants, because another program may have taken the space that they promise. */
-void disk_credit_note_alarm(struct broker *b, bool has_alarm);
+/* Call it when the verdict of alarms.h has changed. A disk alarm renews all grants, because another program may have taken
+ * the space that they promise. */
+void disk_credit_follow_alarms(struct broker *b);
+/* Returns whether a disk alarm blocks any queue group. */
 bool disk_credit_has_alarm(const struct broker *b);
 
 /* Takes over a MAIL_DISK_REQUEST or a MAIL_DISK_GRANT. */

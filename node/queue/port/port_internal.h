@@ -192,6 +192,7 @@ struct broker_connection {
     uint64_t read_claim_bytes;          /* of the results that it has not released or sent */
     bool may_free_keys;                 /* It has had a delivery with DELIVER_ACK_AT_ONCE. */
     bool is_over_quota;
+    uint32_t blocked_group; /* An alarm blocks this group, to which it has published (alarms.h). 0: none */
     uint64_t quota_pause_ms;  /* See quota_charge(). */
     uint64_t read_clock;      /* The time that its throttled reads have used, in bytes (readers.c). */
     struct list watcher_link; /* ports.deletion_watchers */

@@ -1,5 +1,6 @@
 /* The carriers: rings between the shards of this node, and what brokers and groups send by them and by links
  * (broker_io, group_io); what links tell. */
+#include "node/queue/port/alarms.h"
 #include "node/runtime/engine/engine_internal.h"
 
 #include "base/check.h"
@@ -304,6 +305,12 @@ static uint64_t group_io_catch_up_space(void *self)
     return e->io->catch_up_space(e->io->self);
 }
 
+static uint64_t group_io_aside_nodes(void *self, uint32_t group)
+{
+    const struct engine *e = self;
+    return alarms_spared_nodes(e->broker, group);
+}
+
 static uint64_t group_io_position(void *self, uint32_t group, uint8_t node)
 {
     struct engine *e = self;
@@ -396,6 +403,7 @@ void carrier_open(struct engine *e)
         .drains = group_io_drains,
         .congestion = io_queued_total,
         .catch_up_space = e->io->catch_up_space ? group_io_catch_up_space : NULL,
+        .aside_nodes = group_io_aside_nodes,
         .position = group_io_position,
         .waiting = group_io_waiting,
         .sends_checkpoint = group_io_sends_checkpoint,

@@ -1,5 +1,7 @@
 #include "node/runtime/engine/disk_room.h"
 
+#include "replication/cluster/plan.h"
+
 enum {
     CLEAR_BYTES = 32 << 20,      /* so much beyond the limit must be free again, or half of the limit: no flicker */
     DISK_BYTES_PER_MS = 1 << 20, /* no disk fills faster */
@@ -87,12 +89,20 @@ static uint64_t compaction_bytes(const struct disk_room *r)
     return least(bytes, above_floor - least(above_floor / 2, overdraft(r) / 4));
 }
 
+static bool is_nearly_full(const struct disk_room *r)
+{
+    uint64_t beyond = beyond_limit(r), capacity = r->stored_bytes + r->unsaved_bytes + beyond;
+    if (r->was_nearly_full) beyond = less(beyond, least(r->limit / 2, CLEAR_BYTES));
+    return beyond < least(r->limit, NEAR_BYTES_MAX) || beyond < capacity / 100 * (100 - PLAN_FULL_PERCENT);
+}
+
 struct disk_room_answer disk_room_judge(const struct disk_room *r)
 {
     uint64_t beyond = beyond_limit(r), look_ms = beyond / DISK_BYTES_PER_MS;
     struct disk_room_answer a = {.look_ms = DISK_ROOM_LOOK_MS, .near = r->transfer_waits};
     if (!r->limit) return a;
     a.low = r->was_low ? beyond <= least(r->limit / 2, CLEAR_BYTES) : !beyond;
+    a.nearly_full = is_nearly_full(r);
     /* The next large message may need the space of one that has left, which only a checkpoint releases. */
     a.near |= a.low || beyond < least(r->limit, NEAR_BYTES_MAX) + forwarding_headroom(r);
     if (a.near) a.spare_bytes = 1 + compaction_bytes(r);

@@ -3,8 +3,8 @@
  *
  *      free bytes = unsaved + limit + beyond
  *
- * `unsaved` is what logs hold and segments do not yet: the next checkpoints write as much. Publishers of the whole
- * cluster wait as soon as nothing is beyond the limit. What their clients have under way then comes all the same, through
+ * `unsaved` is what logs hold and segments do not yet: the next checkpoints write as much. The disk alarm
+ * begins as soon as nothing is beyond the limit. What their clients have under way then comes all the same, through
  * every node, into the log and into a segment: so each node bounds it by a part of the room that the shortest disk of the
  * cluster has. Pure. Any thread. */
 #ifndef WARREN_NODE_ENGINE_DISK_ROOM_H
@@ -37,12 +37,13 @@ struct disk_room {
     uint64_t log_file_size;        /* of each shard's log */
     uint64_t checkpoint_log_bytes; /* that begin a checkpoint */
     unsigned shard_count;
-    bool was_low;
+    bool was_low, was_nearly_full;
     bool transfer_waits; /* A replica lacks the space to catch up, so the node gives up its spare files. */
 };
 
 struct disk_room_answer {
-    bool low;                  /* publishers wait */
+    bool low;                  /* the disk alarm */
+    bool nearly_full;          /* The backlog that raises another node's alarm would soon raise this one's. */
     bool near;                 /* logs are kept short */
     unsigned look_ms;          /* until the next look */
     uint64_t unanswered_bytes; /* that clients may have under way through each node, for this disk's sake */

@@ -75,6 +75,7 @@ struct leader_backoff {
 
 /* stall.c */
 struct engine_stall {
+    uint64_t alarms_version; /* for which the groups were last woken */
     struct disk_watch watch;
     _Atomic uint64_t stalled_ms; /* how long this shard has waited for the disk; 0 below the stall timeout */
     _Atomic uint64_t count;      /* of the node's stalls */

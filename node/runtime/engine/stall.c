@@ -46,14 +46,19 @@ static void publish_own_state(struct engine *e)
         if (shard != e->params.shard) e->posted[shard] = true; /* It is woken at the end of this turn. */
 }
 
+static void wake_groups(struct engine *e)
+{
+    idle_end(e);
+    for (uint32_t id = 0; id < e->params.placement->group_count; id++)
+        if (e->groups[id].group) group_wake(e->groups[id].group);
+}
+
 static void set_stalled(struct engine *e, bool stalled)
 {
     e->stall.disk.stalled = stalled;
     if (stalled) atomic_fetch_add_explicit(&e->stall.count, 1, memory_order_relaxed);
-    idle_end(e);
     broker_set_disk_stalled(e->broker, stalled);
-    for (uint32_t id = 0; id < e->params.placement->group_count; id++)
-        if (e->groups[id].group) group_wake(e->groups[id].group);
+    wake_groups(e);
 }
 
 /* Shard 0 writes the log lines for the node. A disk that stalls again and again gets one pair of lines. */
@@ -78,6 +83,8 @@ void stall_turn(struct engine *e)
     if (stalled != s->disk.stalled) set_stalled(e, stalled);
     bool suspect = e->now_ms < s->suspect_until_ms;
     if (suspect != s->disk.suspect) set_suspect(e, suspect);
+    if (s->alarms_version != e->broker->alarms.version) wake_groups(e); /* A leader may have to step aside. */
+    s->alarms_version = e->broker->alarms.version;
 }
 
 bool engine_disk_hangs_any(const struct engine *e)

@@ -29,6 +29,7 @@ void engine_node_role(struct engine *e, uint8_t node, bool is_witness)
 
 void engine_witness_open(struct engine *e)
 {
+    e->broker->alarms.forbids_degraded = e->params.forbids_degraded;
     e->witness.known.forbids_degraded = e->params.forbids_degraded;
     e->witness.known.is_outdated = true;
     engine_node_role(e, e->params.node, e->params.witness);

@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "node/queue/port/alarms.h"
 #include "node/runtime/shard/redundancy.h"
 #include "replication/sys/clock.h"
 #include "router/members.h"
@@ -73,7 +74,8 @@ static void describe(struct node *n, char line[AGENT_LINE_MAX])
         snprintf(line, AGENT_LINE_MAX, "down#node %u leads queues and is not responding\n", silent);
         return;
     }
-    if (node_disk_hangs_any(n)) { /* Its clients are served through the other nodes and may stay. */
+    /* Its clients are served through the other nodes and may stay. */
+    if (node_disk_hangs_any(n) || alarms_node_is_aside(b, settings->node)) {
         snprintf(line, AGENT_LINE_MAX, "up 0%%\n");
         return;
     }

@@ -1,13 +1,13 @@
-/* Alarms: a node that runs short of disk or memory stops publishers of the whole cluster before it comes to losing
- * anything. Consumers go on: they make room. Shard 0 looks once a second, and more often the less room there is; it tells
+/* Alarms: a node reports that it is short of disk or memory before it comes to losing anything, and node/queue/port/alarms.h
+ * decides who is blocked. Shard 0 looks once a second, and more often the less room there is; it tells
  * its siblings and the other nodes' shard 0. The sums are node/runtime/engine/disk_room.h's. */
 #include <stdio.h>
 #include <unistd.h>
 
 #include "base/memory_budget.h"
 #include "base/moments.h"
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/commit_pace.h"
-#include "node/queue/port/disk_credit.h"
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/shard/audit.h"
 #include "node/runtime/shard/shard_internal.h"
@@ -77,11 +77,15 @@ bool alarm_disk_figures(void *shard, struct disk_figures *disk)
     return is_measured;
 }
 
-/* What clients of this node may have under way goes to every disk: the shortest one counts. */
+/* What clients of this node may have under way goes to every disk: the shortest one counts, unless its node has
+ * stepped aside. */
 static void bound_unanswered(struct shard *s, uint64_t bytes)
 {
     s->disk_bounds[s->settings->node & 63] = disk_room_exponent(bytes);
+    uint64_t spared = shard_broker(s)->alarms.spared & shard_broker(s)->alarms.low_disks;
+    if (spared >> (s->settings->node & 63) & 1) bytes = 0;
     for (unsigned node = 0; node < 64; node++) {
+        if (spared >> node & 1) continue;
         uint64_t theirs = node != (s->settings->node & 63) && s->disk_bounds[node] ? UINT64_C(1) << s->disk_bounds[node] : 0;
         if (theirs && (!bytes || theirs < bytes)) bytes = theirs;
     }
@@ -90,13 +94,14 @@ static void bound_unanswered(struct shard *s, uint64_t bytes)
     node_set_limit(s->node, NODE_LIMIT_UNANSWERED, bytes && bytes < memory ? bytes : memory);
 }
 
-/* Also says when to look again, whether logs have to be short, and how much clients may have under way. */
-static bool disk_is_low(struct shard *s, bool was_low)
+/* Returns bits of enum alarm. Also says when to look again, whether logs have to be short, and how much clients may have under way. */
+static uint8_t disk_report(struct shard *s, uint8_t before)
 {
     struct disk_room room;
     s->alarm_at_ms = shard_now_ms(s) + DISK_ROOM_LOOK_MS;
-    if (!measure_disk(s, &room)) return false;
-    room.was_low = was_low;
+    if (!measure_disk(s, &room)) return 0;
+    room.was_low = before & ALARM_DISK;
+    room.was_nearly_full = before & ALARM_NEARLY_FULL;
     room_look(s, &room);
     if (!node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED)) room.limit = 0;
     struct disk_room_answer answer = disk_room_judge(&room);
@@ -106,7 +111,7 @@ static bool disk_is_low(struct shard *s, bool was_low)
     atomic_store_explicit(&s->spare_bytes, answer.spare_bytes, memory_order_relaxed);
     atomic_store_explicit(&s->loan_bytes, answer.loan_bytes, memory_order_relaxed);
     s->alarm_at_ms = moment_after(shard_now_ms(s), answer.look_ms);
-    return answer.low;
+    return (answer.low ? ALARM_DISK : 0) | (answer.nearly_full ? ALARM_NEARLY_FULL : 0);
 }
 
 uint64_t process_resident_bytes(void)
@@ -127,35 +132,43 @@ uint64_t alarm_memory_excess(const struct shard *s, bool was_low)
     return used > allowed ? used - allowed : 0;
 }
 
-static const char *reason_of(uint8_t bits)
-{
-    if (!bits) return NULL;
-    return bits == (ALARM_DISK | ALARM_MEMORY) ? "low on memory & disk"
-           : bits & ALARM_DISK                 ? "low on disk"
-                                               : "low on memory";
-}
-
 const char *alarm_reason(const struct shard *s)
 {
     return s->alarm_reason;
 }
 
-/* On every shard. Messages take no space on a witness, so its alarms block nobody. */
+static void log_verdict(struct shard *s)
+{
+    const struct broker *b = shard_broker(s);
+    bool is_aside = alarms_node_is_aside(b, s->settings->node), has_blocked_groups = b->alarms.blocked_groups > 0;
+    if (is_aside && !s->is_aside)
+        logger_printf(s->settings->logger, LOG_WARN, s->id,
+                      "alarm stepped_aside action=\"the Raft groups continue without this node, but may not survive another "
+                      "failure; free disk space or memory\"");
+    if (has_blocked_groups && !s->has_blocked_groups)
+        logger_printf(s->settings->logger, LOG_WARN, s->id,
+                      "alarm publishers_blocked groups=%u action=\"these Raft groups have no healthy majority; free disk space "
+                      "or memory, or drain queues\"",
+                      b->alarms.blocked_groups);
+    s->is_aside = is_aside;
+    s->has_blocked_groups = has_blocked_groups;
+}
+
+/* On every shard. */
 static void apply_alarms(struct shard *s)
 {
-    s->alarm_bits = 0;
-    for (unsigned each = 0; each < 64; each++)
-        if (!broker_is_witness(shard_broker(s), each)) s->alarm_bits |= s->alarms[each];
-    const char *reason = reason_of(s->alarm_bits);
+    alarms_update(shard_broker(s));
+    const char *reason = alarms_block_all(shard_broker(s));
     bool same = reason == s->alarm_reason;
     s->alarm_reason = reason;
-    if (!same) connections_block(s, reason);
+    if (!same) connections_block(s);
+    if (s->id == 0 && !node_stopping_any(s->node)) log_verdict(s);
 }
 
 void alarm_set(struct shard *s, uint8_t node, uint8_t bits)
 {
-    if (s->alarms[node & 63] == bits) return;
-    s->alarms[node & 63] = bits;
+    if (shard_broker(s)->alarms.reports[node & 63] == bits) return;
+    alarms_report(shard_broker(s), node & 63, bits, shard_now_ms(s));
     apply_alarms(s);
     if (s->id != 0) return;
     for (uint16_t to = 1; to < s->settings->shard_count; to++) {
@@ -168,7 +181,8 @@ void alarm_set(struct shard *s, uint8_t node, uint8_t bits)
 
 static void tell(struct shard *s, uint8_t node)
 {
-    uint8_t own = s->settings->node & 63, bytes[] = {s->alarms[own], s->disk_bounds[own]};
+    uint8_t own = s->settings->node & 63, bits = shard_broker(s)->alarms.reports[own];
+    uint8_t bytes[] = {bits & ALARM_ANY, s->disk_bounds[own], bits & ~ALARM_ANY};
     if (s->links && link_up(s->links, node))
         link_send(s->links, node, LINK_FRAME_ALARM, slice_of(bytes, sizeof bytes), NULL, 0);
 }
@@ -181,7 +195,7 @@ static void tell_all(struct shard *s)
 
 void alarm_heard(struct shard *s, uint8_t node, struct slice told)
 {
-    alarm_set(s, node, told.data[0]);
+    alarm_set(s, node, (told.data[0] & ALARM_ANY) | (told.size > 2 ? told.data[2] & ~ALARM_ANY : 0));
     if (told.size > 1) s->disk_bounds[node & 63] = told.data[1] & 63;
 }
 
@@ -199,7 +213,7 @@ void alarm_node_down(struct shard *s, uint8_t node)
 
 uint8_t shard_alarms(const struct shard *s, uint8_t node)
 {
-    return s->alarms[node & 63];
+    return engine_broker(s->engine)->alarms.reports[node & 63] & ALARM_ANY;
 }
 
 /* Else publishers would go on for up to a second, and take the room that was put by for consumers. */
@@ -211,10 +225,9 @@ void alarm_hurry_any(struct shard *first)
 
 static const char *action_for(const struct shard *s, uint8_t bits)
 {
-    if (s->settings->witness)
-        return bits ? "publishers are not blocked, but this witness may fail; free disk space or memory" : "none";
-    return bits ? "publishers are blocked on all nodes; free disk space or memory, or drain queues"
-                : "this node no longer blocks publishers";
+    if (!bits) return "none";
+    return s->settings->witness ? "publishers are not blocked, but this witness may fail; free disk space or memory"
+                                : "free disk space or memory, or drain queues";
 }
 
 void alarm_look(struct shard *s)
@@ -224,34 +237,32 @@ void alarm_look(struct shard *s)
     engine_set_disk_spare(s->engine, atomic_load_explicit(&first->spare_bytes, memory_order_relaxed),
                           atomic_load_explicit(&first->loan_bytes, memory_order_relaxed), &first->compacting_bytes);
     atomic_store_explicit(&s->transfer_waits, engine_transfer_waits_for_space(s->engine), memory_order_relaxed);
-    if (s->alarm_bits) apply_alarms(s); /* A shard can hear of an alarm before it knows that node's role. */
+    const struct alarm_state *alarms = &shard_broker(s)->alarms;
+    apply_alarms(s);
     /* Also where there is plenty: a node whose disk is low may need our checkpoint, without what consumers have taken. */
-    engine_save_room(s->engine, node_limit_any(s->node, NODE_LIMIT_DISK_NEAR) || s->alarm_bits & ALARM_DISK);
+    engine_save_room(s->engine, node_limit_any(s->node, NODE_LIMIT_DISK_NEAR) || alarms->low_disks);
     bool is_watched = node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED);
     engine_set_disk_free_limit(s->engine, is_watched ? node_limit_any(s->node, NODE_LIMIT_DISK) : 0);
     broker_bound_unanswered(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_UNANSWERED));
     engine_set_memory_watermark(s->engine, node_limit_any(s->node, NODE_LIMIT_MEMORY));
-    disk_credit_note_alarm(engine_broker(s->engine), s->alarm_bits & ALARM_DISK);
-    commit_pace_note_alarm(engine_broker(s->engine), s->alarm_bits & ALARM_MEMORY);
-    standby_note_disk_alarm(engine_standby(s->engine), s->alarm_bits & ALARM_DISK);
-    leaders_note_clients(engine_broker(s->engine), !node_suspended_any(s->node), !s->alarm_bits, shard_now_ms(s));
+    commit_pace_note_alarm(engine_broker(s->engine), (alarms->blocking_alarms | shard_alarms(s, s->settings->node)) & ALARM_MEMORY);
+    standby_note_disk_alarm(engine_standby(s->engine), alarms->low_disks);
+    leaders_note_clients(engine_broker(s->engine), !node_suspended_any(s->node), !alarms->blocking, shard_now_ms(s));
     if (fs_reserve_take_use(node_disk_reserve(s->node))) alarm_hurry_any(node_shard(s->node, 0));
     if (s->id != 0 || (shard_now_ms(s) < s->alarm_at_ms && !atomic_load_explicit(&s->alarm_hurried, memory_order_relaxed))) return;
     atomic_store(&s->alarm_hurried, false);
-    uint8_t own = s->settings->node & 63, before = s->alarms[own];
-    uint8_t now = (uint8_t)((disk_is_low(s, before & ALARM_DISK) ? ALARM_DISK : 0) |
-                            (alarm_memory_excess(s, before & ALARM_MEMORY) ? ALARM_MEMORY : 0));
-    uint8_t bound = s->disk_bounds[own];
-    bool moved = bound != s->disk_bound_told;
-    s->disk_bound_told = bound;
-    if (now == before) {
-        if (moved) tell_all(s);
-        return;
+    uint8_t own = s->settings->node & 63, before = alarms->reports[own];
+    uint8_t now = (uint8_t)(disk_report(s, before) | (alarm_memory_excess(s, before & ALARM_MEMORY) ? ALARM_MEMORY : 0) |
+                            (node_disk_hangs_any(s->node) ? ALARM_STALLED : 0));
+    bool moved = s->disk_bounds[own] != s->disk_bound_told;
+    s->disk_bound_told = s->disk_bounds[own];
+    if ((now ^ before) & ALARM_ANY) {
+        uint8_t bits = now & ALARM_ANY;
+        logger_printf(s->settings->logger, bits ? LOG_WARN : LOG_INFO, s->id, "alarm %s disk=%s memory=%s action=\"%s\"",
+                      bits ? "set" : "cleared", now & ALARM_DISK ? "low" : "fine", now & ALARM_MEMORY ? "low" : "fine",
+                      action_for(s, bits));
     }
-    logger_printf(s->settings->logger, now ? LOG_WARN : LOG_INFO, s->id, "alarm %s disk=%s memory=%s action=\"%s\"",
-                  now ? "set" : "cleared", now & ALARM_DISK ? "low" : "fine", now & ALARM_MEMORY ? "low" : "fine",
-                  action_for(s, now));
     alarm_set(s, own, now);
     shard_report_alarms(s, before, now);
-    tell_all(s);
+    if (moved || now != before) tell_all(s);
 }

@@ -1,5 +1,6 @@
 /* A client: its socket, its session, its side of the broker, tied together for one shard. The session comes with the
  * client's first byte: until then it is only a socket, which costs little and is counted nowhere. */
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/runtime/shard/shard_internal.h"
 
@@ -227,7 +228,7 @@ static void on_drained(void *self)
 /* A message may never fit, and its client may send it again on one new connection after another. */
 static bool is_stuck_without_alarm(const struct connection *c)
 {
-    return !list_empty(&c->congested_link) && !c->shard->alarm_reason && admission_holds_long(c->broker);
+    return !list_empty(&c->congested_link) && !alarms_block_connection(c->broker) && admission_holds_long(c->broker);
 }
 
 static void on_hung_up(void *self)
@@ -351,8 +352,10 @@ static void on_closed(void *self)
 }
 
 /* An alarm may last: a publisher that leaves meanwhile is not kept until it is over, nor is what it had sent. */
-static void block(struct connection *c, const char *reason)
+static void block(struct connection *c)
 {
+    const char *reason = alarms_block_connection(c->broker);
+    conn_of(c->session)->has_met_alarm = reason && !c->shard->alarm_reason;
     if (!reason) reason = quota_blocks_connection(c->broker);
     session_block(c->session, reason);
     net_socket_mind_hangup(c->socket, reason != NULL);
@@ -362,7 +365,7 @@ static void follow_quota(void *arg)
 {
     struct connection *c = arg;
     if (c->closing) return;
-    block(c, c->shard->alarm_reason);
+    block(c);
     touch(c);
 }
 
@@ -431,7 +434,7 @@ static void start_session(struct connection *c)
     if (!c->hidden) conn_of(c->session)->planned_close = (struct conn_planned_close){close_without_access, c};
     if (c->trusted) session_trust(c->session, buf_slice(&c->owner));
     conn_of(c->session)->principal->checks_user_id = c->exemptions & EXEMPT_NOT_FROM_USER_ID;
-    if (s->alarm_reason) block(c, s->alarm_reason);
+    if (s->alarm_reason) block(c);
     if (!c->hidden) s->connection_count++, s->connections_opened++;
 }
 
@@ -729,12 +732,12 @@ void connections_tick(struct shard *s)
     }
 }
 
-void connections_block(struct shard *s, const char *reason)
+void connections_block(struct shard *s)
 {
     LIST_FOR(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->closing || !c->session) continue;
-        block(c, reason);
+        block(c);
         touch(c);
     }
 }

@@ -196,9 +196,8 @@ enum question_outcome shard_answer(struct shard *s, uint8_t node, uint64_t id, b
 /* Takes over `fd`, a socket whose peer is the local end of a shovel or federation link. It acts as `owner`
  * (session_trust()), and is neither listed nor counted. `exemptions` has bits of enum publish_exemption. */
 void shard_open_link(struct shard *s, int fd, struct slice owner, unsigned exemptions);
-enum alarm { ALARM_DISK = 1, ALARM_MEMORY = 2 };
-uint8_t shard_alarms(const struct shard *s, uint8_t node); /* of a node, as last heard */
-const char *alarm_reason(const struct shard *s);           /* NULL: publishers are free */
+uint8_t shard_alarms(const struct shard *s, uint8_t node); /* enum alarm of a node, as last heard */
+const char *alarm_reason(const struct shard *s);           /* NULL unless all publishers are blocked */
 struct broker *shard_broker(struct shard *s);
 struct standby; /* node/sites/standby/standby.h */
 struct standby *shard_standby(struct shard *s);

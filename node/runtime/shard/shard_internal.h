@@ -24,7 +24,7 @@
 #include "replication/sys/wake.h"
 
 enum {
-    LINK_FRAME_ALARM = ENGINE_FRAME_GROUP + 1,    /* u8 enum alarm, u8 bound of disk_room.h */
+    LINK_FRAME_ALARM = ENGINE_FRAME_GROUP + 1,    /* u8 alarms, u8 bound of disk_room.h, u8 other bits of enum alarm */
     LINK_FRAME_QUESTION = ENGINE_FRAME_GROUP + 2, /* docs/internals/formats/mail.md */
     LINK_FRAME_ANSWER = ENGINE_FRAME_GROUP + 3,
 };
@@ -147,13 +147,12 @@ struct shard {
     struct freeing freeing;
     struct spill_files *spill_files;
     struct thrift thrift;
-    uint8_t alarms[64]; /* by node */
     uint8_t disk_bounds
         [64]; /* by node; shard 0: clients may have 2^so many bytes under way for its disk's sake; 0: no bound */
     uint8_t disk_bound_told;  /* of this node, to the others */
     bool was_bare_pair;       /* redundancy.c has logged its warning. */
-    uint8_t alarm_bits;       /* of all nodes */
-    const char *alarm_reason; /* NULL: no alarm anywhere */
+    bool is_aside, has_blocked_groups; /* as last logged; shard 0 */
+    const char *alarm_reason; /* NULL unless all publishers are blocked */
     struct question_events questions;
     struct roster roster;
     bool roster_is_unsaved;
@@ -224,7 +223,7 @@ bool connections_are_awaited(const struct shard *s, uint64_t source);
 /* What all have done since the start, those that are gone, too. */
 void connections_sum(const struct shard *s, struct session_stats *stats, struct shard_traffic *traffic);
 
-void connections_block(struct shard *s, const char *reason); /* NULL: publishers go on */
+void connections_block(struct shard *s); /* NULL: publishers go on */
 
 /* connection_tls.c */
 void connection_secure(struct shard *s, struct session *session, const struct tls *tls);

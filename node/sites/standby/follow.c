@@ -153,7 +153,7 @@ static bool reserve_batch(struct standby_group *g)
     struct follow *f = &g->follow;
     if (now_of(s) < f->space_retry_ms) return false;
     uint64_t cost = g->machine.queues && !site_of(s)->takes_over ? stage_batch_cost(g->machine.queues, f->batch) : 0;
-    if (disk_credit_charge(s->broker, cost)) {
+    if (disk_credit_charge(s->broker, g->id, cost)) {
         f->reserved_bytes += cost;
         f->space_lacks_ms = 0;
         return true;

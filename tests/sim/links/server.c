@@ -1,6 +1,7 @@
 /* The broker's end of each simulated connection: a shipped session, driven as node/runtime/shard/connection.c drives it. */
 #include "node/protocols/amqp/session/session.h"
 #include "node/protocols/amqp10/session/connection.h"
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/quota.h"
 #include "tests/sim/links/run.h"
 
@@ -150,7 +151,8 @@ static void tick(struct server *c, uint64_t now_ms)
         if (c->end->error || c->end->peer_closed) destroy(c);
         return;
     }
-    const char *reason = filling_blocks(c->site->cluster.w) ? "low on disk" : quota_blocks_connection(c->broker);
+    const char *reason = alarms_block_connection(c->broker);
+    if (!reason) reason = quota_blocks_connection(c->broker);
     bool blocked = reason != NULL;
     bool ended = c->end->error || (c->end->peer_closed && !c->end->received.size);
     bool has_input = c->end->received.size || (c->input.size && session_stalled(c->session));

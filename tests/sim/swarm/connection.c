@@ -2,6 +2,7 @@
 
 #include "node/formats/amqp/frame.h"
 #include "node/protocols/amqp/session/session.h"
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/quota.h"
 #include "router/members.h"
 #include "tests/sim/swarm/wire.h"
@@ -308,7 +309,7 @@ static void read_output(struct connection *c)
 
 static void follow_alarms(struct connection *c)
 {
-    if (c->blocked == (filling_blocks(c->s->w) || quota_blocks_connection(c->broker))) return;
+    if (c->blocked == (alarms_block_connection(c->broker) || quota_blocks_connection(c->broker))) return;
     c->blocked = !c->blocked;
     session_block(c->session, c->blocked ? "low on disk" : NULL);
 }

@@ -128,7 +128,7 @@ static const char *unfinished(const struct retry_loop *l)
     if (!l->stored) return "the retry loop gets no message";
     for (unsigned i = 0; i < l->service_count; i++)
         if (memchr(l->services[i].has_received, false, l->stored)) return "a service does not get its dead letters";
-    return filling_blocks(l->s->w) ? "the disk alarm outlasts the retry loop" : NULL;
+    return filling_has_alarm(l->s->w) ? "the disk alarm outlasts the retry loop" : NULL;
 }
 
 static void init_client(struct retry_loop *l, struct client *c)

@@ -17,6 +17,7 @@
 #include "tests/sim/swarm/scenarios.h"
 #include "tests/sim/swarm/service.h"
 #include "tests/sim/swarm/shortage.h"
+#include "tests/sim/swarm/sick_node.h"
 #include "tests/sim/swarm/swarm.h"
 #include "tests/sim/swarm/transfers.h"
 
@@ -236,6 +237,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (!w->failed && was_changed) service_check(s, tick);
     if (!w->failed && s->plan.disk_spare_bytes) retry_loop_run(s, tick);
     if (!w->failed) sim_loans_check_space(s, tick);
+    if (!w->failed && !options->scenario && cluster_level(s) >= LEVEL_OF_VERSION_1_3) sick_node_check(s, tick);
     if (!w->failed) zones_check_survival(s);
 
     bool passed = !w->failed;

@@ -1,5 +1,6 @@
 #include "tests/sim/swarm/socket.h"
 
+#include "node/queue/port/alarms.h"
 #include "node/queue/port/quota.h"
 
 enum { STALL_EVERY_MS = 700, STALL_MS = 40 /* both on average */ };
@@ -55,7 +56,7 @@ const struct buf *client_socket_exchange(struct client_socket *socket)
     struct world *w = socket->s->w;
     struct session *session = socket->session;
     if (!node_alive(w->nodes[socket->node])) return NULL;
-    if (socket->blocked != (filling_blocks(w) || quota_blocks_connection(socket->broker))) {
+    if (socket->blocked != (alarms_block_connection(socket->broker) || quota_blocks_connection(socket->broker))) {
         socket->blocked = !socket->blocked;
         session_block(session, socket->blocked ? "low on disk" : NULL);
     }

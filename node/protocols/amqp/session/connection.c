@@ -248,7 +248,8 @@ bool session_blocked(struct amqp_session *s)
 void amqp_session_alarm_changed(struct conn *conn)
 {
     struct amqp_session *s = amqp_of(&conn->session);
-    if (conn->waits_for_memory && conn->phase == CONN_RUNNING) tell_blocked(s, conn->alarm ? conn->alarm : "low on memory");
+    if ((conn->waits_for_memory || conn->has_met_alarm) && conn->phase == CONN_RUNNING)
+        tell_blocked(s, conn->alarm ? conn->alarm : "low on memory");
     if (conn->alarm || conn->waits_for_memory) return;
     if (!s->blocked_told || s->conn.phase != CONN_RUNNING) return;
     s->blocked_told = false;

@@ -118,6 +118,7 @@ struct conn {
     bool memory_is_low;
     bool waits_for_memory; /* See conn_note_memory_wait(). */
     bool blocked;      /* The input waits for the end of the alarm. */
+    bool has_met_alarm; /* The alarm blocks only some queues, and a message to one of them has been read already. */
     const char *alarm; /* Its reason; NULL: there is none. */
 
     size_t expected_bytes;     /* See conn_expect(). */

@@ -445,6 +445,22 @@ static void no_zone_is_critical_where_that_is_avoidable(void **state)
     }
 }
 
+static void a_node_whose_alarm_lasts_gives_up_its_replicas(void **state)
+{
+    struct bench b;
+    (void)state;
+    found(&b, 4);
+    settle(&b);
+    b.plan.is_short[2] = true;
+    settle(&b);
+    assert_int_equal(load(&b, 2, false), 0);
+    b.plan.is_short[3] = true; /* No node could take its replicas. */
+    assert_int_equal(settle(&b), 0);
+    b.plan.is_short[2] = b.plan.is_short[3] = false;
+    settle(&b);
+    assert_int_equal(load(&b, 2, false), (GROUPS - 1) * 3 / 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -465,6 +481,7 @@ int main(void)
         cmocka_unit_test(preferred_leaders_get_replicas_and_the_rest_is_balanced),
         cmocka_unit_test(a_large_zone_is_balanced_beside_small_ones),
         cmocka_unit_test(leaders_are_spread_within_the_preferred_zone),
+        cmocka_unit_test(a_node_whose_alarm_lasts_gives_up_its_replicas),
         cmocka_unit_test(no_zone_is_critical_where_that_is_avoidable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -72,7 +72,7 @@ static uint64_t charge_all(struct broker *b)
 {
     uint64_t charged = 0;
     for (unsigned round = 0; round < ROUNDS; round++) {
-        while (charged <= SHORT_BYTES && disk_credit_charge(b, MESSAGE_BYTES)) charged += MESSAGE_BYTES;
+        while (charged <= SHORT_BYTES && disk_credit_charge(b, 1, MESSAGE_BYTES)) charged += MESSAGE_BYTES;
         disk_credit_flush(b);
     }
     return charged;
@@ -101,7 +101,7 @@ static void a_node_that_hangs_stops_nobody_for_long(void **state)
     near->broker.now_ms += 2000;
     disk_credit_tick(&near->broker);
     assert_true(disk_credit_is_silent(&near->broker, FAR));
-    assert_true(disk_credit_charge(&near->broker, SHORT_BYTES));
+    assert_true(disk_credit_charge(&near->broker, 1, SHORT_BYTES));
 }
 
 int main(void)
