@@ -13,17 +13,32 @@
 #include "base/hash.h"
 #include "replication/link/link_internal.h"
 
+#ifndef TCP_RTO_MIN_US
+#define TCP_RTO_MIN_US 45 /* Linux 6.15 */
+#endif
+
+enum { RETRANSMIT_MIN_US = 20000 };
+
 static void on_ready(void *self, unsigned events);
 static void read_some(struct link_conn *c);
 static bool take_rest(struct link_conn *c, size_t *got);
 static size_t take_frames(struct link_conn *c, const uint8_t *data, size_t size);
 static void keep_rest(struct link_conn *c, const uint8_t *data, size_t size);
 
+/* A leader that loses packets keeps its leadership while one follower still hears it. TCP's timeout begins at 200 ms and
+ * doubles, so a few losses in a row would stop the other nodes' clients for seconds. A kernel may refuse either option. */
+static void retransmit_promptly(int fd)
+{
+    setsockopt(fd, IPPROTO_TCP, TCP_RTO_MIN_US, &(int){RETRANSMIT_MIN_US}, sizeof(int));
+    setsockopt(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, &(int){1}, sizeof(int));
+}
+
 struct link_conn *link_conn_open(struct links *l, struct link_peer *peer, int fd, bool dialled, enum link_state state)
 {
     struct link_conn *c = mem_zalloc(sizeof *c);
     int unsent_max = LINK_UNSENT_MAX;
     setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent_max, sizeof unsent_max);
+    retransmit_promptly(fd);
     link_large_open(&c->large);
     if (loop_watch_open(&c->watch, l->params.loop, fd, on_ready, c)) {
         close(fd);
