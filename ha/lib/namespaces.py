@@ -11,6 +11,7 @@ A cut is a routing rule in the hub that drops what one node sends to another wit
 import os
 import pathlib
 import random
+import re
 import socket
 import subprocess
 
@@ -88,6 +89,21 @@ class Namespaces:
         ip("-n", self.hub, "-batch", "-", stdin="".join(f"rule add from {source} to {target} blackhole\n" for source, target in cuts))
         self.cuts += cuts
 
+    def lose_packets(self, number: int, percent: int) -> None:
+        """Drops this share of the packets between a node and the other nodes at random, both ways. Needs nftables."""
+        host = self.hosts[number - 1]
+        others = ", ".join(other for other in self.hosts if other != host)
+        rules = "".join(f"ip {near} {host} ip {far} {{ {others} }} numgen random mod 100 < {percent} counter drop\n"
+                        for near, far in (("saddr", "daddr"), ("daddr", "saddr")))
+        ip("netns", "exec", self.hub, "nft", "-f", "-",
+           stdin=f"table ip loss {{\nchain loss {{\ntype filter hook forward priority 0\n{rules}}}\n}}\n")
+
+    def stop_losing_packets(self) -> int:
+        """Ends lose_packets(), and returns how many it has dropped."""
+        rules = ip("netns", "exec", self.hub, "nft", "list", "table", "ip", "loss")
+        ip("netns", "exec", self.hub, "nft", "delete", "table", "ip", "loss")
+        return sum(map(int, re.findall(r"counter packets (\d+)", rules)))
+
     def heal(self):
         while self.cuts:
             source, target = self.cuts.pop()
@@ -106,3 +122,4 @@ def ip(*arguments, stdin=None):
     result = subprocess.run(["ip", *arguments], input=stdin, capture_output=True, text=True, check=False)
     if result.returncode != 0:
         raise OSError(f"ip {' '.join(arguments)}: {result.stderr.strip() or result.returncode}")
+    return result.stdout

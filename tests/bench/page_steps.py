@@ -76,6 +76,8 @@ STEPS = (
     Step("overload", "ha/drill --fault overload --binary {build}/warrend", "--mistake requeue-loop --hold 1",
          (Pattern("{}: peak memory (MiB)", r"^([a-z-]+) +(\d+ +\d+ +\d+) ", LOWER),), is_long=True),
     Step("overload-rabbitmq", "tests/bench/overload --rabbitmq build/rabbitmq", "--mistake requeue-loop --hold 1", compared=None),
+    Step("sickness", "tests/bench/sickness --binary {build}/warrend --rabbitmq build/rabbitmq",
+         "--systems warren --faults starved-cpu --targets follower --hold 1", compared=None),
     Step("kafka", "tests/bench/kafka --seconds 2 --rounds 2", "--seconds 0.5 --rounds 1 --sizes 128", KAFKA, "--rounds 1"),
     Step("idempotent", "tests/bench/kafka --seconds 2 --rounds 2 --idempotent", "--seconds 0.5 --rounds 1 --sizes 128", KAFKA,
          "--rounds 1"),

@@ -10,9 +10,11 @@ import tempfile
 
 import drill_disks
 import drill_proxies
+import drill_sickness
 import drill_sides
 from cluster import Cluster
 from cluster_node import Problem
+from loop_disk import LoopDisk
 from program import program, settings_of
 from namespaces import Namespaces
 from ports import free_base_port
@@ -41,10 +43,10 @@ def own_cluster(options, say):
     namespaces = None
     if parts(options) or (options.fault == "random" and os.getuid() == 0 and can_part()):
         if os.getuid() != 0:
-            raise Problem("a network partition or a pair of proxies requires network namespaces; run the drill as root")
+            raise Problem("a network fault or a pair of proxies requires network namespaces; run the drill as root")
         namespaces = Namespaces(options.layout.nodes)
         settings["loopback_users.guest"] = "false"  # the nodes are not on loopback
-    cluster = None
+    cluster, mounts = None, contextlib.ExitStack()
     try:
         if namespaces:
             namespaces.open()
@@ -52,6 +54,8 @@ def own_cluster(options, say):
                                  haproxy=not options.direct and not has_fault(options, drill_proxies.FAULTS),
                                  binary=binary, settings=settings, hosts=namespaces and namespaces.hosts,
                                  netns=namespaces and namespaces.names)
+        if has_fault(options, drill_sickness.DISK_FAULTS):
+            cluster.disks = {node.dir / "data": mounts.enter_context(LoopDisk(node.dir / "data")) for node in cluster.nodes}
         if options.stomp:
             cluster.serve_stomp(free_base_port())
         if options.mqtt:
@@ -71,6 +75,7 @@ def own_cluster(options, say):
                 cluster.stop()
             if namespaces:
                 namespaces.close()
+            mounts.close()
             shutil.rmtree(directory, ignore_errors=True)
 
 
@@ -94,7 +99,7 @@ def breaks_disks(options):
 
 
 def parts(options):
-    return has_fault(options, ("partition-leader", *drill_sides.PARTITIONS, *drill_proxies.FAULTS))
+    return has_fault(options, ("partition-leader", *drill_sides.PARTITIONS, *drill_sickness.NETWORK_FAULTS, *drill_proxies.FAULTS))
 
 
 def can_part():

@@ -20,6 +20,7 @@ import drill_preflight
 import drill_proxies
 import drill_record
 import drill_rounds
+import drill_sickness
 import drill_sides
 import drill_stomp
 import overload_drill
@@ -35,7 +36,7 @@ from drill_elsewhere import Elsewhere, Login, address_of, seen_from_outside
 from drill_outside import CannotBreak
 from drill_plan import OUTSIDE, Step, read_plan
 
-FAULTS = (*drill_faults.FAULTS, *drill_majority.FAULTS, *drill_sides.FAULTS, *drill_proxies.FAULTS)
+FAULTS = (*drill_faults.FAULTS, *drill_majority.FAULTS, *drill_sickness.FAULTS, *drill_sides.FAULTS, *drill_proxies.FAULTS)
 ALL_FAULTS = (*FAULTS, "random", overload_drill.FAULT, *OUTSIDE, *sites_drill.FAULTS, *standby_drill.FAULTS)
 
 DESCRIPTION = """\
@@ -72,6 +73,16 @@ Faults ("the leader" is the node that leads the drill's first queue):
   command           run --fault-command, and --heal-command after --hold seconds; {host}, {node} and {name} (the node name
                     after the @) are replaced with the target's values, and {queue} with the name of the first queue
   haproxy           put one node into maintenance in HAProxy and close its sessions, for --hold seconds
+
+These faults make one node of a temporary cluster sick for --hold seconds (default 10): the leader, or with --target follower
+another node. Additional publishers connect directly to the other nodes. Their longest pause is longest_pause_others_ms, whose
+limit is 2000 unless you set it.
+
+  full-disk         fill the node's own file system to the last block (requires root)
+  slow-disk         let that file system take writes for only 15 of every 300 ms (requires root)
+  memory-alarm      lower the node's memory watermark to 1 MiB
+  lossy-network     drop 20 % of the packets between the node and the other nodes (requires root and nftables)
+  starved-cpu       let the node run for only 15 of every 300 ms
 
 These faults start two servers and a witness; with --nodes 4, the master and the backup are zones of two servers. Additional
 publishers connect directly to every server, and the drill fails if the wrong side confirms a message. Cuts require root.
@@ -226,7 +237,8 @@ def make_parser():
     breaks.add_argument("--check-command", metavar="COMMAND",
                         help="shell command that exits with 0 only during the fault; for faults that the drill cannot detect")
     breaks.add_argument("--target", default="leader",
-                        help="node to break: leader (of the first queue; the default), random, each (in turn), or a node name")
+                        help="node to break: leader (of the first queue; the default), random, each (in turn), or a node name; "
+                             "for a sick node, leader or follower")
     breaks.add_argument("--haproxy", default="", metavar="SOCKET", help="path or host:port of HAProxy's stats socket (level admin)")
     record = parser.add_argument_group("plan and report")
     record.add_argument("--plan", metavar="FILE", help="run the sequence of faults in this JSON file")
@@ -239,17 +251,17 @@ def make_parser():
     return parser
 
 
-def parse_arguments():
+def parse_arguments(arguments=None):
     """What the command line says counts more than the plan."""
     parser = make_parser()
-    options = parser.parse_args()
+    options = parser.parse_args(arguments)
     options.steps, options.promises = [], {}
     try:
         if options.plan:
             settings, steps = read_plan(options.plan, (*FAULTS, *OUTSIDE))
             limits, addresses = settings.pop("promises", {}), options.address
             parser.set_defaults(**settings)
-            options = parser.parse_args()
+            options = parser.parse_args(arguments)
             options.steps, options.promises, options.address = steps, limits, addresses or settings.get("address")
         options.promises = {**options.promises, **dict(map(drill_record.parse_promise, options.promise))}
         check(parser, options)
@@ -309,6 +321,7 @@ def check(parser, options):
         parser.error("--stomp, --amqp10, --mqtt and --kafka cannot be combined with --fault random, two sites, a standby or the faults "
                      "of proxies")
     choose_layout(options)
+    drill_sickness.check(options)
     if has_fault(options, drill_proxies.FAULTS):
         if options.direct or options.keep:
             parser.error("kill-proxy and lose-proxy cannot be combined with --direct or --keep")

@@ -10,6 +10,7 @@ import drill_kafka
 import drill_majority
 import drill_proxies
 import drill_report
+import drill_sickness
 import drill_sides
 import drill_stomp
 from cluster_node import Problem
@@ -39,10 +40,10 @@ def run(cluster, namespaces, options, say):
         if step.fault in drill_sides.FAULTS:
             drill_sides.check_cluster(cluster, step.fault)
     with ProxyPair(cluster, namespaces) if has_fault(options, drill_proxies.FAULTS) else contextlib.nullcontext() as proxies:
-        return run_traffic(cluster, namespaces, proxies, options, say)
+        return run_traffic(cluster, namespaces, proxies, options, say, getattr(cluster, "disks", {}))
 
 
-def run_traffic(cluster, namespaces, proxies, options, say):
+def run_traffic(cluster, namespaces, proxies, options, say, disks, sick_faults=drill_sickness.SickFaults):
     addresses = [proxies.address] if proxies else cluster.addresses()
     if options.direct:
         addresses = [(node.host, node.amqp_port) for node in cluster.servers]
@@ -62,6 +63,7 @@ def run_traffic(cluster, namespaces, proxies, options, say):
     injectors = {**dict.fromkeys(FAULTS, Faults(cluster, namespaces, say)), **dict.fromkeys(OUTSIDE, outside),
                  **dict.fromkeys(drill_majority.FAULTS, drill_majority.MajorityFaults(cluster, say)),
                  **dict.fromkeys(drill_sides.FAULTS, drill_sides.SideFaults(cluster, namespaces, traffic, say)),
+                 **dict.fromkeys(drill_sickness.FAULTS, sick_faults(cluster, namespaces, disks, traffic, say)),
                  **dict.fromkeys(drill_proxies.FAULTS, drill_proxies.ProxyFaults(proxies, traffic, say))}
     rounds = Rounds(cluster, traffic, injectors, say)
     troubles, unable = [], None
@@ -109,7 +111,7 @@ class Rounds:
                 self.round(step, f"round {len(self.done) + 1} of {total}")
 
     def round(self, step, what):
-        if getattr(self.cluster, "witness", None) or step.fault in drill_sides.FAULTS:
+        if getattr(self.cluster, "witness", None) or step.fault in (*drill_sides.FAULTS, *drill_sickness.FAULTS):
             self.cluster.wait_redundant(STEADY_TIMEOUT)
         if step.fault in drill_sides.FAULTS:
             self.injectors[step.fault].prepare()
@@ -143,13 +145,15 @@ def report(ledger, options, rounds, unconfirmed, troubles):
               "pauses": done, "faults": rounds.broken, "timeline": timeline, "examples": ledger.examples(missing)}
     if has_fault(options, drill_proxies.FAULTS):
         result[drill_proxies.FIGURE] = max((fault.get("address_move_ms", 0) for fault in rounds.broken), default=0)
+    if has_fault(options, drill_sickness.FAULTS):
+        result[drill_sickness.FIGURE] = max((fault.get("pause_others_ms", 0) for fault in rounds.broken), default=0)
     result["broken_promises"] = drill_report.broken(result, promises(options)) + troubles
     return result
 
 
 def measured():
     """The figures that a promise may name."""
-    return tuple(dict.fromkeys((*FIGURES, *PROMISES, drill_proxies.FIGURE, "rounds", "seconds")))
+    return tuple(dict.fromkeys((*FIGURES, *PROMISES, drill_proxies.FIGURE, drill_sickness.FIGURE, "rounds", "seconds")))
 
 
 def promises(options):
@@ -164,7 +168,7 @@ def median(values):
 
 
 def print_report(result):
-    drill_report.print_figures(result, [name for name in (*FIGURES, drill_proxies.FIGURE) if name in result])
+    drill_report.print_figures(result, [name for name in (*FIGURES, drill_proxies.FIGURE, drill_sickness.FIGURE) if name in result])
     for fault in result["faults"]:
         print(f"at {fault['from_s']:g} s: {drill_report.describe(fault)}")
     drill_report.print_verdict(result, result["fault"], {"": result["examples"]})
