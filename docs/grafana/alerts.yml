@@ -80,12 +80,21 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has been drained for an hour, so it takes no clients and leads no queues'
           description: 'If its maintenance is over, run warrenctl revive on it. See docs/operate/membership.md#drain-a-node'
-      - alert: WarrenPublishersBlocked
-        expr: (rabbitmq_alarms_free_disk_space_watermark == 1 or rabbitmq_alarms_memory_used_watermark == 1) unless warren_witness == 1
+      - alert: WarrenMarginLost
+        expr: warren_stepped_aside == 1 unless warren_witness == 1
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} is low on disk space or memory, so publishers are blocked on all nodes'
+          summary: '{{ $labels.instance }} is low on disk space or memory and has stepped aside, so one more sick or failed node can block publishers'
+          description: 'The other nodes continue without it. Free disk space or memory on this node, and do not stop any other node. See docs/operate/monitoring.md#resource-alarms'
+      - alert: WarrenPublishersBlocked
+        expr: >-
+          (rabbitmq_alarms_free_disk_space_watermark == 1 or rabbitmq_alarms_memory_used_watermark == 1)
+          unless warren_witness == 1 unless warren_stepped_aside == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} is low on disk space or memory, and publishers are blocked because too few healthy nodes remain'
           description: 'Free disk space or memory, or let consumers drain the queues. Run warrenctl list_queues name messages consumers to find backlogs. See docs/operate/damage.md#full-disk'
       - alert: WarrenDiskFills
         expr: >-

@@ -178,7 +178,19 @@ tests:
       - {eval_time: 9m, alertname: WarrenPublishersBlocked}
       - eval_time: 15m
         alertname: WarrenPublishersBlocked
-        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a is low on disk space or memory, so publishers are blocked on all nodes', description: 'Free disk space or memory, or let consumers drain the queues. Run warrenctl list_queues name messages consumers to find backlogs. See docs/operate/damage.md#full-disk'}}]
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a is low on disk space or memory, and publishers are blocked because too few healthy nodes remain', description: 'Free disk space or memory, or let consumers drain the queues. Run warrenctl list_queues name messages consumers to find backlogs. See docs/operate/damage.md#full-disk'}}]
+  - name: a node steps aside, until a second alarm blocks the publishers
+    interval: 1m
+    input_series:
+      - {series: 'rabbitmq_alarms_free_disk_space_watermark{instance="a"}', values: '0x4 1x20'}
+      - {series: 'warren_stepped_aside{instance="a"}', values: '0x4 1x9 0x10'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WarrenMarginLost}
+      - eval_time: 10m
+        alertname: WarrenMarginLost
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a is low on disk space or memory and has stepped aside, so one more sick or failed node can block publishers', description: 'The other nodes continue without it. Free disk space or memory on this node, and do not stop any other node. See docs/operate/monitoring.md#resource-alarms'}}]
+      - {eval_time: 10m, alertname: WarrenPublishersBlocked}
+      - {eval_time: 20m, alertname: WarrenMarginLost}
   - name: old discards, a leader that moves and returns, routine reasons and a second cluster raise no alert
     interval: 1m
     input_series:

@@ -49,6 +49,7 @@ ONE_NODE_DOWN = {"MemberMissing", "MajorityAtRisk"}
 # These faults of ha/drill have no scenario of their own.
 NO_SCENARIO = {"none": "every scenario begins with it", "random": "it mixes kill-leader, pause-leader and partition-leader",
                "command": "the operator defines it",
+               **dict.fromkeys(("slow-disk", "lossy-network", "starved-cpu"), "the node remains a working member, so nothing fires"),
                **dict.fromkeys(("haproxy", "kill-proxy", "lose-proxy"), "the rules watch nodes, for which only clients reconnect")}
 
 Scrape = dict[str, float]
@@ -218,7 +219,7 @@ def test_every_fault_has_a_scenario() -> None:
 
 
 def test_node_failures() -> None:
-    """overload, pause-leader, kill-leader, kill-zone, lose-majority and kill-all"""
+    """overload, memory-alarm, full-disk, pause-leader, kill-leader, kill-zone, lose-majority and kill-all"""
     prometheus = Prometheus()
     with kit.cluster(settings=prometheus.settings(**{"node.zone": "z{node}"})) as cluster:
         fill(cluster.nodes[0], "q", [b"one"])
@@ -226,8 +227,12 @@ def test_node_failures() -> None:
         leader = cluster.leader("q")
         second, third = kit.others(cluster, leader)
         set_watermark(third, 1)
+        prometheus.expect({"MarginLost"})
+        second.change("PUT", "/api/this-node/limits", body={"disk_free_limit": {"absolute": 1 << 50}})
         prometheus.expect({"PublishersBlocked"})
         set_watermark(third, 1 << 20)
+        prometheus.expect({"MarginLost"})
+        second.change("PUT", "/api/this-node/limits", body={"disk_free_limit": {"absolute": 1 << 20}})
         with paused(leader):
             prometheus.hanging = [leader]
             prometheus.expect({*ONE_NODE_DOWN, "ZoneCritical"})

@@ -7,6 +7,7 @@ from api_kit import publish_bytes
 from http_api import Api, name
 from pair import temporary_pair
 from program_kit import browse
+from resource_kit import set_watermark
 
 
 @pytest.mark.limit(180)
@@ -97,6 +98,15 @@ def test_outage():
         kit.wait_for("both starts", lambda: starts() == 2)
         times = sample_times()
         assert before in times and times == sorted(set(times), reverse=True), f"samples after the restart: {times}"
+
+
+@pytest.mark.limit(180)
+@pytest.mark.extended
+def test_margin():
+    """The banner says that the cluster has lost its margin when a node has stepped aside"""
+    with kit.cluster() as cluster:
+        set_watermark(cluster.nodes[2], 1)
+        browse(cluster.nodes[0], "margin")
 
 
 @pytest.mark.long

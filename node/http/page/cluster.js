@@ -45,6 +45,8 @@ function nodeProblems(node) {
     return [
         node.mem_alarm && bad("memory alarm"),
         node.disk_free_alarm && bad("disk alarm"),
+        node.disk_stalled && bad("disk stalled"),
+        node.stepped_aside && warn("stepped aside"),
         node.state !== "member" && warn(node.state === "draining" ? "drained" : node.state),
         node.lag > LAG_TO_WORRY && warn(`${count(node.lag)} entries behind`),
         ...integrityTroubles(node),

@@ -17,11 +17,18 @@ const explained = (problems, manual) => problems.map(problem => ({...problem, ma
 
 const LINK_STATUS = "operate/links.html#status-and-lag";
 
+const LOST_MARGIN = "The cluster has lost its margin: one more sick or failed node can block publishers.";
+
+function effectOfAlarm(node) {
+    if (node.witness) return "The witness may fail; publishers are not blocked.";
+    return node.stepped_aside ? `The node has stepped aside. ${LOST_MARGIN}` : "Publishers are blocked, because too few healthy nodes remain.";
+}
+
 function ofNode(node) {
     const href = nodeHref(node);
     if (!node.running) return [];
     const found = [];
-    const effect = node.witness ? "The witness may fail; publishers are not blocked." : "Publishers are blocked on all nodes.";
+    const effect = effectOfAlarm(node);
     if (node.disk_free_alarm)
         found.push({
             level: "bad",
@@ -36,6 +43,8 @@ function ofNode(node) {
             href,
             manual: "operate/monitoring.html#resource-alarms",
         });
+    if (node.disk_stalled)
+        found.push({level: "bad", text: `The disk of ${node.name} is not responding. ${LOST_MARGIN}`, href, manual: "operate/damage.html#stalled-disk"});
     found.push(...explained(integrityTroubles(node, href), "operate/damage.html#damaged-files"));
     if (node.being_drained)
         found.push({level: "warn", text: `Node ${node.name} is drained for maintenance.`, href, manual: "operate/membership.html#drain-a-node"});

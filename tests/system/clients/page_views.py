@@ -89,6 +89,11 @@ def outage(tour):
     tour.picture("banner-phone-open")
 
 
+def margin(tour):
+    tour.shows("Memory alarm on warren@node3", "The cluster has lost its margin")
+    assert "Publishers are blocked" not in tour.text()
+
+
 def stale(tour):
     tour.shows("last known role", "unknown\nrecovery point", "may be out of date", "lost its quorum", "Paired site", "RPO unknown")
     tour.picture("stale")
@@ -109,4 +114,4 @@ def run(scenarios):
 
 
 if __name__ == "__main__":
-    run({"messages": messages, "actions": actions, "outage": outage, "stale": stale})
+    run({"messages": messages, "actions": actions, "outage": outage, "margin": margin, "stale": stale})
