@@ -39,9 +39,10 @@ void alarms_update(struct broker *b)
     a->has_news = false;
 }
 
+/* A blocked group spares nobody, because a node that its placement has left may still be a voter. */
 uint64_t alarms_spared_nodes(const struct broker *b, uint32_t group)
 {
-    return b->alarms.alarmed ? b->alarms.alarmed & ~blocking_nodes(b, group) : 0;
+    return b->alarms.alarmed && !blocking_nodes(b, group) ? b->alarms.alarmed : 0;
 }
 
 bool alarms_node_is_aside(const struct broker *b, uint8_t node)
@@ -150,7 +151,7 @@ static void survey_groups(struct broker *b)
         groups++;
         a->blocked_groups += nodes != 0;
         a->blocking |= nodes;
-        a->spared |= a->alarmed & ~nodes;
+        if (!nodes) a->spared = a->alarmed;
     }
     a->blocking_alarms = alarms_of(a, a->blocking);
     a->blocks_all = a->blocked_groups && a->blocked_groups == groups;

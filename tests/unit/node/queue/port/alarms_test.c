@@ -88,6 +88,9 @@ static void a_minority_steps_aside(void **state)
     assert_int_equal(report(b, 3, ALARM_MEMORY), 2);
     assert_string_equal(alarms_block_all(b), "low on memory & disk");
     assert_false(alarms_node_is_aside(b, 2));
+    report(b, 4, ALARM_DISK);
+    assert_int_equal(alarms_spared_nodes(b, WIDE), 0); /* Its replica may be on its way out. */
+    report(b, 4, 0);
     assert_int_equal(report(b, 2, 0), 0);
     assert_null(alarms_block_all(b));
 }
