@@ -58,7 +58,8 @@ static struct disk_room measure(struct sim_node *n)
                              .checkpoint_log_bytes = params->checkpoint_log_bytes,
                              .shard_count = n->shard_count,
                              .was_low = n->room.low,
-                             .was_nearly_full = n->room.nearly_full};
+                             .was_nearly_full = n->room.nearly_full,
+                             .baseline = n->room.baseline};
     for (uint16_t s = 0; s < n->shard_count; s++) {
         struct engine_disk_usage usage = engine_disk_usage(n->shards[s].engine);
         room.unsaved_bytes += usage.unsaved_bytes;
@@ -206,7 +207,7 @@ static void look(struct sim_node *n)
 static uint8_t report_of(const struct sim_node *n)
 {
     return (n->room.low ? ALARM_DISK : 0) | (n->has_memory_alarm ? ALARM_MEMORY : 0) | (n->room.nearly_full ? ALARM_NEARLY_FULL : 0) |
-           (engine_disk_hangs_any(n->shards[0].engine) ? ALARM_STALLED : 0);
+           (n->room.is_backlog ? ALARM_BACKLOG : 0) | (engine_disk_hangs_any(n->shards[0].engine) ? ALARM_STALLED : 0);
 }
 
 /* This stands for the alarm frames of node/runtime/shard/alarm.c. */

@@ -11,7 +11,7 @@ import pytest
 
 import kit
 from backup_kit import ctl, start
-from disk_kit import DISK_FREE_LIMIT, SMALL_BUDGET, small_disk, small_disks
+from disk_kit import DISK_FREE_LIMIT, SMALL_BUDGET, small_disk
 from queue_kit import STREAM, fill, ready
 from resource_kit import MIB
 from standby_kit import bring_up, pair, two_sites, wait_caught_up
@@ -74,9 +74,7 @@ def declare_fan_out(client, count, arguments):
 def test_fan_out_to_streams(way):
     """2 MB for 40 streams stop near the limit of one node's disk, and the rest arrives when streams are deleted"""
     count = 200
-    with kit.cluster(settings=SMALL_BUDGET) as cluster, small_disks(cluster, dict(zip(cluster.nodes, ("52m", "52m", "48m")))), \
-            kit.connected(cluster.nodes[0]) as client, kit.connected(cluster.nodes[0]) as operator:
-        small = cluster.nodes[2]
+    with with_small_disk(3) as (cluster, small), kit.connected(cluster.nodes[0]) as client, kit.connected(cluster.nodes[0]) as operator:
         declare_fan_out(client, 40, STREAM)
         kit.declare(client, "source", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "amq.fanout"})
         publisher, seen = kit.Publisher(client), []

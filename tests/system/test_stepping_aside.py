@@ -63,10 +63,10 @@ def test_a_leader_steps_aside(shortage):
         check_received(sick, "orders", bodies)
 
 
-@pytest.mark.parametrize("victim", [0, 2])
-def test_a_backlog_blocks_before_a_node_falls_behind(victim):
-    """The disks differ a little, and consumers drain the queue after any node has failed"""
-    with kit.cluster(settings=SMALL_BUDGET) as cluster, small_disks(cluster, dict(zip(cluster.nodes, ("128m", "128m", "118m")))):
+@pytest.mark.parametrize("victim, smallest", [(0, "118m"), (2, "118m"), (0, "64m")])
+def test_a_backlog_blocks_before_a_node_falls_behind(victim, smallest):
+    """The disks differ a little or much, and consumers drain the queue after any node has failed"""
+    with kit.cluster(settings=SMALL_BUDGET) as cluster, small_disks(cluster, dict(zip(cluster.nodes, ("128m", "128m", smallest)))):
         with kit.connected(cluster.nodes[1]) as consumer:
             kit.declare(consumer, "backlog")
             publisher = kit.connect(cluster.nodes[1])

@@ -90,6 +90,8 @@ static uint64_t blocking_nodes(const struct broker *b, uint32_t group)
     if (!placed->count || topology_level(b->params.topology) < LEVEL_OF_VERSION_1_3) return a->alarmed;
     for (uint32_t i = 0; i < placed->count; i++) servers |= bit(placed->nodes[i]);
     servers &= ~b->witnesses;
+    for (uint64_t nodes = servers & a->low_disks; nodes; nodes &= nodes - 1)
+        if (a->reports[__builtin_ctzll(nodes)] & ALARM_BACKLOG) return servers & a->alarmed;
     int voters = __builtin_popcountll(servers);
     int healthy = __builtin_popcountll(servers & (servers & a->low_disks ? a->roomy : a->healthy));
     if (a->has_witness && voters > 1) {

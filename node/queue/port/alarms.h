@@ -1,7 +1,8 @@
 /* Decides whom the disk and memory alarms of the nodes block (docs/internals/decisions/0071-stepping-aside.md).
  *
- * An alarm blocks the publishers of a Raft group only if that group has no healthy majority. Otherwise the node steps aside
- * there. Every shard decides for itself, from the placement and the nodes' reports. Sets of nodes have one bit for each ID.
+ * An alarm blocks the publishers of a Raft group only if that group has no healthy majority, or a backlog has filled one of
+ * its disks. Otherwise the node steps aside there. Every shard decides for itself, from the placement and the nodes' reports.
+ * Sets of nodes have one bit for each ID.
  *
  * Thread: the shard's. All functions borrow their arguments, and none fails. Reasons are constant strings. */
 #ifndef WARREN_NODE_QUEUE_PORT_ALARMS_H
@@ -10,6 +11,10 @@
 #include "node/queue/mail/post.h"
 
 struct broker_connection;
+
+/* A further bit of a report. It accompanies ALARM_DISK if the node's own data has filled the disk. Such a node never steps aside,
+ * because it would fall behind without the space to catch up. */
+enum { ALARM_BACKLOG = 16 };
 
 /* Records the bits of enum alarm that a node has reported. They are 0 for a node that is disconnected. */
 void alarms_report(struct broker *b, uint8_t node, uint8_t bits, uint64_t now_ms);

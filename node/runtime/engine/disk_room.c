@@ -96,6 +96,14 @@ static bool is_nearly_full(const struct disk_room *r)
     return beyond < least(r->limit, NEAR_BYTES_MAX) || beyond < capacity / 100 * (100 - PLAN_FULL_PERCENT);
 }
 
+/* Returns whether the node's own data has taken most of the space that has gone since the baseline. */
+static bool is_backlog(const struct disk_room *r)
+{
+    uint64_t deficit = less(r->limit + r->unsaved_bytes, r->free_bytes);
+    uint64_t gone = less(r->baseline.beyond_bytes, beyond_limit(r)) + deficit;
+    return r->baseline.beyond_bytes && less(r->stored_bytes + r->unsaved_bytes, r->baseline.usage_bytes) > gone / 2;
+}
+
 struct disk_room_answer disk_room_judge(const struct disk_room *r)
 {
     uint64_t beyond = beyond_limit(r), look_ms = beyond / DISK_BYTES_PER_MS;
@@ -103,6 +111,9 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
     if (!r->limit) return a;
     a.low = r->was_low ? beyond <= least(r->limit / 2, CLEAR_BYTES) : !beyond;
     a.nearly_full = is_nearly_full(r);
+    a.is_backlog = a.low && is_backlog(r);
+    a.baseline = r->baseline;
+    if (!a.nearly_full || !r->baseline.is_known) a.baseline = (struct disk_baseline){r->stored_bytes + r->unsaved_bytes, beyond, true};
     /* The next large message may need the space of one that has left, which only a checkpoint releases. */
     a.near |= a.low || beyond < least(r->limit, NEAR_BYTES_MAX) + forwarding_headroom(r);
     if (a.near) a.spare_bytes = 1 + compaction_bytes(r);

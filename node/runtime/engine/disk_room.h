@@ -27,6 +27,13 @@ enum {
         2, /* the reserve is for so many, each of as much log as begins one and of a log file */
 };
 
+/* A disk as it was when it was last not nearly full. All zeros: it has not been measured. */
+struct disk_baseline {
+    uint64_t usage_bytes; /* stored and unsaved */
+    uint64_t beyond_bytes;
+    bool is_known;
+};
+
 struct disk_room {
     uint64_t free_bytes;           /* as the file system says */
     uint64_t unsaved_bytes;        /* that the node has accepted and has yet to write */
@@ -38,17 +45,20 @@ struct disk_room {
     uint64_t checkpoint_log_bytes; /* that begin a checkpoint */
     unsigned shard_count;
     bool was_low, was_nearly_full;
+    struct disk_baseline baseline; /* of the last answer */
     bool transfer_waits; /* A replica lacks the space to catch up, so the node gives up its spare files. */
 };
 
 struct disk_room_answer {
     bool low;                  /* the disk alarm */
     bool nearly_full;          /* The backlog that raises another node's alarm would soon raise this one's. */
+    bool is_backlog;           /* The node's own data has raised the alarm, and not another program or a higher limit. */
     bool near;                 /* logs are kept short */
     unsigned look_ms;          /* until the next look */
     uint64_t unanswered_bytes; /* that clients may have under way through each node, for this disk's sake */
     uint64_t spare_bytes;      /* that compactions may use; 0: the disk is not near its limit */
     uint64_t loan_bytes;       /* that a single one may use to end an alarm */
+    struct disk_baseline baseline;
 };
 
 struct disk_room_answer disk_room_judge(const struct disk_room *r);

@@ -102,16 +102,18 @@ static uint8_t disk_report(struct shard *s, uint8_t before)
     if (!measure_disk(s, &room)) return 0;
     room.was_low = before & ALARM_DISK;
     room.was_nearly_full = before & ALARM_NEARLY_FULL;
+    room.baseline = s->disk_baseline;
     room_look(s, &room);
     if (!node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED)) room.limit = 0;
     struct disk_room_answer answer = disk_room_judge(&room);
+    s->disk_baseline = answer.baseline;
     spill_files_note_disk(s, &room);
     bound_unanswered(s, s->settings->witness ? 0 : answer.unanswered_bytes);
     node_set_limit(s->node, NODE_LIMIT_DISK_NEAR, answer.near);
     atomic_store_explicit(&s->spare_bytes, answer.spare_bytes, memory_order_relaxed);
     atomic_store_explicit(&s->loan_bytes, answer.loan_bytes, memory_order_relaxed);
     s->alarm_at_ms = moment_after(shard_now_ms(s), answer.look_ms);
-    return (answer.low ? ALARM_DISK : 0) | (answer.nearly_full ? ALARM_NEARLY_FULL : 0);
+    return (answer.low ? ALARM_DISK : 0) | (answer.nearly_full ? ALARM_NEARLY_FULL : 0) | (answer.is_backlog ? ALARM_BACKLOG : 0);
 }
 
 uint64_t process_resident_bytes(void)

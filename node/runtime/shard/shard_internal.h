@@ -8,6 +8,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "node/cluster/control/roster.h"
+#include "node/runtime/engine/disk_room.h"
 #include "node/runtime/engine/engine.h"
 #include "node/runtime/shard/balancers.h"
 #include "node/runtime/shard/identity.h"
@@ -140,6 +141,7 @@ struct shard {
     _Atomic uint64_t compacting_bytes;         /* shard 0: of struct store_disk */
     atomic_ullong spare_bytes, loan_bytes;     /* shard 0: of the last struct disk_room_answer */
     uint64_t disk_ceiling;                     /* shard 0: see disk_room_offer() */
+    struct disk_baseline disk_baseline;        /* shard 0 */
     struct fs_reserved reserved_fs;
     uint64_t alarm_at_ms;      /* the next look at disk and memory; shard 0 */
     atomic_bool alarm_hurried; /* ... unless a log has found no room */

@@ -95,6 +95,13 @@ static void a_minority_steps_aside(void **state)
     assert_null(alarms_block_all(b));
 }
 
+static void a_backlog_blocks_the_groups_of_its_node(void **state)
+{
+    assert_int_equal(report(*state, 4, ALARM_DISK | ALARM_BACKLOG), 1);
+    assert_int_equal(alarms_spared_nodes(*state, OTHER), 0);
+    assert_int_equal(report(*state, 4, ALARM_DISK), 0);
+}
+
 static void a_mixed_cluster_blocks_everybody(void **state)
 {
     assert_int_equal(report(*state, 4, ALARM_DISK), 2);
@@ -151,6 +158,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_minority_steps_aside, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_backlog_blocks_the_groups_of_its_node, setup, teardown),
         cmocka_unit_test_setup_teardown(a_mixed_cluster_blocks_everybody, setup_older_level, teardown),
         cmocka_unit_test_setup_teardown(a_failed_or_stalled_node_is_not_healthy, setup, teardown),
         cmocka_unit_test_setup_teardown(a_backlog_blocks_at_the_first_disk_alarm, setup, teardown),

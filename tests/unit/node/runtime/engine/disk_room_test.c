@@ -108,6 +108,31 @@ static void the_reserve_is_not_given_to_another_program(void **state)
     assert_int_equal(disk_room_reserve(&r, held), held / 4);
 }
 
+static void a_backlog_is_told_from_other_causes(void **state)
+{
+    (void)state;
+    struct disk_room roomy = {.free_bytes = 300 * MIB, .stored_bytes = 700 * MIB, .limit = 100 * MIB};
+    roomy.baseline = disk_room_judge(&roomy).baseline;
+    struct disk_room r = roomy;
+    for (; !disk_room_judge(&r).low; r.free_bytes -= MIB, r.stored_bytes += MIB) r.baseline = disk_room_judge(&r).baseline;
+    assert_true(disk_room_judge(&r).is_backlog);
+    r.stored_bytes -= 100 * MIB; /* Another program takes what consumers free. */
+    assert_false(disk_room_judge(&r).is_backlog);
+
+    for (r = roomy; !disk_room_judge(&r).low; r.free_bytes -= MIB) r.baseline = disk_room_judge(&r).baseline;
+    r.free_bytes -= 25 * MIB; /* The node follows as far as its grants reach. */
+    r.stored_bytes += 25 * MIB;
+    assert_false(disk_room_judge(&r).is_backlog);
+    r.baseline = (struct disk_baseline){0}; /* a restart */
+    assert_false(disk_room_judge(&r).is_backlog);
+
+    r = roomy;
+    r.limit = 400 * MIB;
+    r.stored_bytes += MIB;
+    assert_true(disk_room_judge(&r).low);
+    assert_false(disk_room_judge(&r).is_backlog);
+}
+
 static void a_replica_catches_up_only_as_far_as_grants_reach(void **state)
 {
     (void)state;
@@ -219,6 +244,7 @@ int main(void)
         cmocka_unit_test(it_is_looked_at_more_often_the_less_room_there_is),
         cmocka_unit_test(what_is_under_way_fits_on_the_shortest_disk),
         cmocka_unit_test(the_reserve_is_not_given_to_another_program),
+        cmocka_unit_test(a_backlog_is_told_from_other_causes),
         cmocka_unit_test(a_replica_catches_up_only_as_far_as_grants_reach),
         cmocka_unit_test(below_the_limit_only_the_overdraft_is_granted),
         cmocka_unit_test(each_kind_of_message_leaves_space_for_the_next),
