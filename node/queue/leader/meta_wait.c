@@ -139,10 +139,11 @@ static void due_at(struct host *h, uint64_t at_ms)
     if (at_ms < h->held_due_ms) h->held_due_ms = at_ms;
 }
 
-/* The election has already waited for a leader that fell silent. */
+/* The election has already waited for a leader that fell silent. A node of 1.2 does not doubt its topology in time. */
 static void leave_lagging_nodes_behind(struct host *h, const struct held *held)
 {
     struct broker *b = h->broker;
+    if (topology_level(b->params.topology) < LEVEL_OF_VERSION_1_3) return;
     for (unsigned node = 1; node < BROKER_NODES_MAX; node++) {
         if (node == b->params.node || h->applied_by[node] >= held->index || !is_awaited(h, (uint8_t)node)) continue;
         if (!b->io->connected(b->io->self, (uint8_t)node)) continue;

@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "node/queue/port/port_internal.h"
+#include "router/members.h"
 
 enum {
     SPREADING_MS = 2000,     /* Until then, the reply to a new binding may still be waiting for other nodes. */
@@ -42,6 +43,7 @@ static bool changes_nothing(struct topology *t, const struct topology_command *b
 bool rebind_accept(struct broker *b, struct backend_channel *c, const struct topology_command *command)
 {
     if (command->type != TOPOLOGY_BIND || !broker_topology_is_fresh(b)) return false;
+    if (topology_level(b->params.topology) < LEVEL_OF_VERSION_1_3) return false; /* No leader tells a lagging node to doubt. */
     if (b->now_ms < *spread_at_ms(b, command->name) || may_follow_a_deletion(b)) return false;
     if (!changes_nothing(b->params.topology, command)) return false;
     struct question *q = question_new(b, c, QUESTION_CHANGE);

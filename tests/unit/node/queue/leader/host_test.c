@@ -2,6 +2,7 @@
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/leader/meta_wait.h"
 #include "replication/group/group_internal.h"
+#include "router/members_internal.h"
 #include "router/topology_internal.h"
 #include "tests/unit/replication/group/group_bench.h"
 
@@ -296,6 +297,7 @@ static uint64_t wait_of_a_change_ms(struct place *p)
 static void a_lagging_node_delays_one_change_and_is_awaited_again_when_it_has_caught_up(void **state)
 {
     struct place *p = *state;
+    p->broker.params.topology->members->level = LEVEL_OF_VERSION_1_3;
     mails_to_peer = 0;
     assert_int_equal(wait_of_a_change_ms(p), TOPOLOGY_LAG_MS);
     assert_int_equal(mails_to_peer, 1);
@@ -308,10 +310,19 @@ static void a_lagging_node_delays_one_change_and_is_awaited_again_when_it_has_ca
     assert_int_equal(wait_of_a_change_ms(p), TOPOLOGY_LAG_MS);
 }
 
+static void a_mixed_cluster_waits_until_an_older_node_doubts_its_topology(void **state)
+{
+    struct place *p = *state;
+    p->broker.params.topology->members->level = LEVEL_OF_VERSION_1_2;
+    assert_int_equal(wait_of_a_change_ms(p), BROKER_TOPOLOGY_WAIT_MS);
+    assert_int_equal(wait_of_a_change_ms(p), BROKER_TOPOLOGY_WAIT_MS);
+}
+
 static void the_wait_for_the_former_leader_includes_the_election(void **state)
 {
     enum { ELECTION_MS = 800 };
     struct place *p = *state;
+    p->broker.params.topology->members->level = LEVEL_OF_VERSION_1_3;
     p->host->former_leader = PEER;
     p->host->former_leader_heard_ms = p->broker.now_ms;
     p->broker.now_ms += ELECTION_MS;
@@ -396,6 +407,7 @@ int main(void)
                                         set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_lagging_node_delays_one_change_and_is_awaited_again_when_it_has_caught_up,
                                         set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(a_mixed_cluster_waits_until_an_older_node_doubts_its_topology, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(the_wait_for_the_former_leader_includes_the_election, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_policy_waits_for_a_node_that_was_just_cut_off, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_reply_names_a_connected_leader_that_lacks_a_policy, set_up_host,

@@ -11,6 +11,8 @@
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/rebind.h"
 #include "router/members.h"
+#include "router/members_internal.h"
+#include "router/topology_internal.h"
 
 enum { SELF = 1, OTHER = 2, LEADERS = 9 /* index of the leader's copy */, PATIENCE_MS = 60000 };
 
@@ -218,6 +220,9 @@ static void an_existing_binding_needs_no_other_node_unless_it_may_have_been_dele
     rebind_note_change(&b.broker, &bind);
     assert_false(is_answered_here(&b, &bind)); /* Other nodes may not have it yet. */
     b.broker.now_ms += 2000;
+    b.broker.params.topology->members->level = LEVEL_OF_VERSION_1_2;
+    assert_false(is_answered_here(&b, &bind));
+    b.broker.params.topology->members->level = LEVEL_OF_VERSION_1_3;
     assert_true(is_answered_here(&b, &bind));
 
     question_declare_ahead(&b.broker, b.channel, &unbind);
