@@ -15,6 +15,7 @@ from ports import free_base_port
 from threads import thread_files
 
 IDLE_GROUPS, TURNS, PATIENCE_S = 128, 200, 120.0
+TURN_PAUSE_S = 0.011                    # The memory account is checked every 10 ms, and so in each measured turn.
 QUIET_SPANS, QUIET_SECONDS = 10, 3.0    # the quietest counts: after its start a node tidies up for a while
 QUIET_WAKES = 18                        # a second, of all threads; 10 are usual, 20 soon after the start
 
@@ -49,8 +50,6 @@ def cost_of_a_turn(folder: pathlib.Path, groups: int) -> int:
     settings = {"data_dir": folder / f"data-{groups}", "listeners.tcp.default": f"127.0.0.1:{port}", "log.level": "none",
                 "shards": 1, "cluster.groups": groups}
     command = ["valgrind", "--quiet", "--tool=callgrind", "--instr-atstart=no", "--combine-dumps=yes",
-               # This check visits all groups every 10 ms, which is in every turn under valgrind on a slow machine. It is not counted.
-               "--toggle-collect=unacked_budget_turn", "--collect-atstart=yes",
                "--dump-before=uv_timer_start", f"--callgrind-out-file={profile}", kit.binary(),    # Each turn sets the timer.
                *(word for key, value in settings.items() for word in ("--set", f"{key}={value}"))]
     with subprocess.Popen(command) as node:
@@ -63,18 +62,19 @@ def cost_of_a_turn(folder: pathlib.Path, groups: int) -> int:
                 while not is_warm:
                     is_warm = len(counts_in(profile)) >= TURNS // 2
                     for _ in range(TURNS):
+                        time.sleep(TURN_PAUSE_S)
                         client.call(1, "basic.qos", prefetch_count=0, timeout=PATIENCE_S)
         finally:
             node.kill()
     turns = sorted(counts_in(profile)[-TURNS:])
-    assert len(turns) > TURNS // 2 and turns[TURNS // 10] > 1000, turns
-    return turns[TURNS // 10]
+    assert len(turns) > TURNS // 2 and turns[TURNS // 4] > 1000, turns
+    return turns[TURNS // 4]
 
 
 @pytest.mark.limit(600)
 @pytest.mark.alone
 def test_a_turn_visits_no_idle_group(tmp_path: pathlib.Path) -> None:
-    """A turn of the loop costs the same with one Raft group and with many idle ones, apart from the periodic count of unacked messages"""
+    """A turn of the loop costs the same with one Raft group and with many idle ones"""
     if not shutil.which("valgrind") or kit.is_sanitized():
         raise kit.Skip("this needs valgrind, and a program without sanitizers")
     few, many = (cost_of_a_turn(tmp_path, groups) for groups in (1, IDLE_GROUPS))

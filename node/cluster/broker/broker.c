@@ -59,6 +59,7 @@ void broker_add_group(struct broker *b, struct group *group, struct store *store
     uint32_t id = group_id(group);
     CHECK(id < b->params.group_count && !b->hosts[id]);
     b->hosts[id] = host_open(b, group, store, queues, meta, effects);
+    unacked_budget_note_group(b, id);
 }
 
 void broker_remove_group(struct broker *b, uint32_t group)
@@ -68,6 +69,7 @@ void broker_remove_group(struct broker *b, uint32_t group)
     if (b->leaders[group].node == b->params.node) leaders_set(b, group, 0, b->leaders[group].term);
     host_close(h);
     b->hosts[group] = NULL;
+    unacked_budget_note_group(b, group);
 }
 
 /* Called by the group after each apply while it leads. */

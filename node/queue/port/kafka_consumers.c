@@ -7,6 +7,7 @@
 #include "node/queue/port/fetched_streams.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/readers.h"
+#include "node/queue/port/unacked_budget.h"
 #include "router/kafka_topic.h"
 #include "router/members.h"
 
@@ -285,6 +286,7 @@ void kafka_consumers_turn(struct broker *b, struct queue_machine *(*machine_of)(
         report_if_due(b, (struct report_source){OTHER_READERS, b->params.node, b->params.shard}, NULL, readers_followers_version(b));
     if (b->now_ms < all->check_at_ms) return;
     all->check_at_ms = b->now_ms + CHECK_MS;
+    if (!all->reports.count && !unacked_budget_of(b)->total.kafka_member_bytes) return;
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         const struct queue_machine *m = leads(b, group) ? machine_of(b, group) : NULL;
         /* A change of the assignments that leaves their size as it is waits for the next repetition. */

@@ -2,6 +2,7 @@
 
 #include "base/u64.h"
 #include "node/queue/machine/holders.h"
+#include "node/queue/machine/kafka_groups.h"
 #include "node/queue/machine/strict_limit.h"
 #include "node/queue/machine/window.h"
 #include "node/queue/port/port_internal.h"
@@ -35,6 +36,8 @@ void unacked_budget_close(struct broker *b)
     for (uint32_t group = 0; budget->ports && group < b->params.group_count; group++)
         buf_close(&budget->ports[group].request.owners);
     mem_free(budget->ports);
+    mem_free(budget->measures);
+    deadlines_close(&budget->unmeasured);
     vhost_states_close(&budget->vhosts, b);
 }
 
@@ -57,14 +60,37 @@ static uint64_t unacked_bytes(const struct queue_machine *m)
     return (queue_machine_unacked(m) * UNACKED_BYTES) + retry_bytes(m) + queue_machine_sparse_page_bytes(m);
 }
 
+void unacked_budget_note_group(struct broker *b, uint32_t group)
+{
+    struct unacked_budget *budget = unacked_budget_of(b);
+    if (budget->measures && group) deadlines_set(&budget->unmeasured, group, 0);
+}
+
+static void note_all_groups(struct broker *b)
+{
+    for (uint32_t group = 1; group < b->params.group_count; group++) unacked_budget_note_group(b, group);
+}
+
+static void replace(uint64_t *total, uint64_t *part, uint64_t value)
+{
+    *total += value - *part;
+    *part = value;
+}
+
 static void charge_replicas(struct broker *b, machine_finder *machine_of)
 {
-    uint64_t unacked = 0;
-    for (uint32_t group = 1; group < b->params.group_count; group++) {
+    struct unacked_budget *budget = unacked_budget_of(b);
+    struct replica_measure *total = &budget->total;
+    DEADLINES_FOR_DUE(&budget->unmeasured, group, 0) {
         const struct queue_machine *m = machine_of(b, group);
-        if (m) unacked += unacked_bytes(m);
+        struct replica_measure *part = &budget->measures[group];
+        replace(&total->unacked_bytes, &part->unacked_bytes, m ? unacked_bytes(m) : 0);
+        replace(&total->holders, &part->holders, m ? queue_machine_holder_count(m) : 0);
+        replace(&total->kafka_member_bytes, &part->kafka_member_bytes, m ? queue_machine_kafka_member_bytes(m) : 0);
+        for (unsigned kind = 0; kind < STATE_KINDS; kind++)
+            replace(&total->state_bytes[kind], &part->state_bytes[kind], m ? queue_machine_state_bytes(m, kind) : 0);
     }
-    memory_account_charge(memory_account_of(b), USE_UNACKED, unacked);
+    memory_account_charge(memory_account_of(b), USE_UNACKED, total->unacked_bytes);
 }
 
 static struct queue_machine *no_machine(struct broker *b, uint32_t group)
@@ -76,23 +102,19 @@ static struct queue_machine *no_machine(struct broker *b, uint32_t group)
 /* --- The verdicts --- */
 
 /* The lowest allowances of thousands of channels would exceed the memory, so together they get only the reserve. */
-static uint64_t part_of_reserve(struct broker *b, machine_finder *machine_of)
+static uint64_t part_of_reserve(struct broker *b)
 {
-    uint64_t holders = 0;
-    for (uint32_t group = 1; group < b->params.group_count; group++) {
-        const struct queue_machine *m = machine_of(b, group);
-        if (m) holders += queue_machine_holder_count(m);
-    }
+    uint64_t holders = unacked_budget_of(b)->total.holders;
     return u64_max(2 * memory_account_of(b)->assured_bytes / u64_max(holders * b->params.shard_count, 1), UNACKED_BYTES);
 }
 
 /* Returns the allowance in messages, or 0 for none. */
-static uint32_t allowed_messages(struct broker *b, machine_finder *machine_of)
+static uint32_t allowed_messages(struct broker *b)
 {
     struct memory_account *account = memory_account_of(b);
     uint64_t allowance = memory_account_allowance(account, USE_UNACKED, b->now_ms);
     if (allowance == MEMORY_UNLIMITED) return 0;
-    if (allowance == account->owner_min_bytes) allowance = u64_min(allowance, part_of_reserve(b, machine_of));
+    if (allowance == account->owner_min_bytes) allowance = u64_min(allowance, part_of_reserve(b));
     uint64_t messages = allowance / UNACKED_BYTES;
     unsigned shift = 0;
     while (messages >> shift >= ROUNDED_BELOW) shift++;
@@ -101,11 +123,11 @@ static uint32_t allowed_messages(struct broker *b, machine_finder *machine_of)
     return messages <= LIMIT_MESSAGES ? (uint32_t)messages : 0;
 }
 
-static void follow_allowance(struct broker *b, machine_finder *machine_of)
+static void follow_allowance(struct broker *b)
 {
     struct unacked_budget *budget = unacked_budget_of(b);
     bool holds_any = budget->account.held_bytes[USE_UNACKED] > 0;
-    uint32_t messages = holds_any ? allowed_messages(b, machine_of) : 0;
+    uint32_t messages = holds_any ? allowed_messages(b) : 0;
     bool rises = !messages || (budget->messages_max && messages > budget->messages_max);
     if (rises && holds_any && b->now_ms < budget->raise_at_ms) return;
     if (!rises) budget->raise_at_ms = b->now_ms + STEADY_MS;
@@ -167,7 +189,9 @@ static void follow_verdicts(struct broker *b, uint32_t group, const struct queue
     if (m) verdict.flags |= channel_limit(budget, m, limiting->request.flags & LIMIT_MESSAGES);
     if (m && has_many_producers(&budget->account) && queue_machine_state_bytes(m, STATE_PRODUCERS))
         verdict.flags |= LIMIT_IDLE_PRODUCERS;
+    budget->open_ports -= limiting->id != 0;
     request_limit(b, group, limiting, verdict.flags, buf_slice(&verdict.owners));
+    budget->open_ports += limiting->id != 0;
 }
 
 /* AMQP 0-9-1 cannot tell a client that its deliveries are withheld, so the operator must be able to see it. */
@@ -176,7 +200,7 @@ static void report_waiting_channels(struct broker *b, machine_finder *machine_of
     struct unacked_budget *budget = unacked_budget_of(b);
     budget->report_at_ms = b->now_ms + REPORT_EVERY_MS;
     budget->waiting_channels = 0;
-    for (uint32_t group = 1; group < b->params.group_count; group++) {
+    for (uint32_t group = 1; budget->open_ports && group < b->params.group_count; group++) {
         struct limiting_port *limiting = &budget->ports[group];
         const struct queue_machine *m = limiting->request.flags & LIMIT_MESSAGES ? machine_of(b, group) : NULL;
         struct holder largest;
@@ -195,20 +219,40 @@ static void report_waiting_channels(struct broker *b, machine_finder *machine_of
     }
 }
 
+/* An idle group's verdict changes only with the limits, or when its port ends. */
+static void follow_limits(struct broker *b, machine_finder *machine_of, bool has_new_allowance)
+{
+    struct unacked_budget *budget = unacked_budget_of(b);
+    bool many_producers = has_many_producers(&budget->account);
+    bool has_limits = budget->messages_max || many_producers || budget->vhosts.verdicts;
+    bool concerns_all = has_new_allowance || many_producers != budget->had_many_producers || budget->vhosts.verdicts;
+    budget->had_many_producers = many_producers;
+    if (has_limits && !budget->ports) budget->ports = mem_zalloc(b->params.group_count * sizeof *budget->ports);
+    if (concerns_all || budget->open_ports) note_all_groups(b);
+    DEADLINES_FOR_DUE(&budget->unmeasured, group, 0) {
+        deadlines_set(&budget->unmeasured, group, UINT64_MAX);
+        if (budget->ports) follow_verdicts(b, group, has_limits ? machine_of(b, group) : NULL);
+    }
+}
+
 void unacked_budget_turn(struct broker *b, machine_finder *machine_of)
 {
     struct unacked_budget *budget = unacked_budget_of(b);
     if (b->now_ms < budget->check_at_ms) return;
     budget->check_at_ms = b->now_ms + CHECK_INTERVAL_MS;
+    if (!budget->measures) {
+        budget->measures = mem_zalloc(b->params.group_count * sizeof *budget->measures);
+        deadlines_init(&budget->unmeasured, b->params.group_count);
+    }
     const struct topology *t = b->params.topology;
-    if (!topology_level_is_supported(t) || !site_runs_queues(topology_site(t))) machine_of = no_machine;
+    bool runs_queues = topology_level_is_supported(t) && site_runs_queues(topology_site(t));
+    if (runs_queues != budget->runs_queues) note_all_groups(b);
+    budget->runs_queues = runs_queues;
+    if (!runs_queues) machine_of = no_machine;
+    uint32_t former_max = budget->messages_max;
     charge_replicas(b, machine_of);
-    follow_allowance(b, machine_of);
-    vhost_states_check(&budget->vhosts, b, machine_of);
-    bool has_limits = budget->messages_max || has_many_producers(&budget->account) || budget->vhosts.verdicts;
-    if (has_limits && !budget->ports) budget->ports = mem_zalloc(b->params.group_count * sizeof *budget->ports);
-    if (!budget->ports) return;
-    for (uint32_t group = 1; group < b->params.group_count; group++)
-        follow_verdicts(b, group, has_limits ? machine_of(b, group) : NULL);
-    if (b->now_ms >= budget->report_at_ms) report_waiting_channels(b, machine_of);
+    follow_allowance(b);
+    vhost_states_check(&budget->vhosts, b, machine_of, budget->total.state_bytes);
+    follow_limits(b, machine_of, budget->messages_max != former_max);
+    if (budget->ports && b->now_ms >= budget->report_at_ms) report_waiting_channels(b, machine_of);
 }

@@ -12,6 +12,7 @@
 #define WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
 
 #include "base/memory_account.h"
+#include "base/deadlines.h"
 #include "node/queue/port/vhost_state.h"
 
 struct broker;
@@ -19,6 +20,11 @@ struct broker_connection;
 struct queue_machine;
 
 enum { UNACKED_BYTES = 150 }; /* of one message, by estimate */
+
+/* What a replica held when it was last measured, or all of them together. */
+struct replica_measure {
+    uint64_t unacked_bytes, holders, kafka_member_bytes, state_bytes[STATE_KINDS];
+};
 
 /* It starts zeroed. */
 struct unacked_budget {
@@ -29,6 +35,11 @@ struct unacked_budget {
     uint64_t refused_consumer_groups; /* for kafka_group_requests.c */
     uint64_t waiting_channels;   /* as of the last second */
     struct limiting_port *ports; /* by group; NULL until it is needed */
+    uint32_t open_ports;         /* among those */
+    struct replica_measure total, *measures; /* by group; NULL before the first turn */
+    struct deadlines unmeasured;             /* The groups that have had a turn since then are due. */
+    bool runs_queues;                        /* at the last check */
+    bool had_many_producers;
 };
 
 /* These return the shard's budget and its account, which the delivery budget owns. */
@@ -39,7 +50,9 @@ struct memory_account *memory_account_of(const struct broker *b);
 bool unacked_budget_admits_annotations(const struct broker_connection *c);
 /* Frees its memory. The ports are freed with all others. */
 void unacked_budget_close(struct broker *b);
-/* Call it in each turn. */
+/* Call it when the group's replica may change, or is added or removed. No other group is measured again. */
+void unacked_budget_note_group(struct broker *b, uint32_t group);
+/* Call it in each turn. It visits idle groups only while a limit is in force, or changes. */
 void unacked_budget_turn(struct broker *b, machine_finder *machine_of);
 
 /* Compares memory with its bound. A limit that has begun ends only when a quarter of the bound is free again. */

@@ -214,14 +214,9 @@ static void survey_holders(struct vhost_states *s, struct broker *b, machine_fin
     s->survey_at_ms = b->now_ms + (survey.work / WORK_PER_MS);
 }
 
-void vhost_states_check(struct vhost_states *s, struct broker *b, machine_finder *machine_of)
+void vhost_states_check(struct vhost_states *s, struct broker *b, machine_finder *machine_of, const uint64_t bytes[STATE_KINDS])
 {
     bool has_excess = false;
-    uint64_t bytes[STATE_KINDS] = {0};
-    for (uint32_t group = 1; group < b->params.group_count; group++) {
-        const struct queue_machine *m = machine_of(b, group);
-        for (unsigned kind = 0; m && kind < STATE_KINDS; kind++) bytes[kind] += queue_machine_state_bytes(m, kind);
-    }
     for (unsigned kind = 0; kind < STATE_KINDS; kind++) {
         memory_account_charge(memory_account_of(b), kinds[kind].use, bytes[kind]);
         s->is_exceeded[kind] = is_exceeded(s, b, kind);

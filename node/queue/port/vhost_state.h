@@ -32,8 +32,8 @@ struct vhost_states {
     uint64_t survey_at_ms;
 };
 
-/* Charges the shard's replicas to its account, and renews the verdicts when that is due. */
-void vhost_states_check(struct vhost_states *s, struct broker *b, machine_finder *machine_of);
+/* Charges the `bytes` of the shard's replicas to its account, and renews the verdicts when that is due. */
+void vhost_states_check(struct vhost_states *s, struct broker *b, machine_finder *machine_of, const uint64_t bytes[STATE_KINDS]);
 /* Ends all limits, and frees their memory. `s` may be used again. */
 void vhost_states_close(struct vhost_states *s, struct broker *b);
 /* Logs the vhosts that a group's verdict limits, unless the `earlier` one did so too. */

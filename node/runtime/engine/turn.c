@@ -9,6 +9,7 @@
 #include "base/u64.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/machine/usage.h"
+#include "node/queue/port/unacked_budget.h"
 #include "node/runtime/engine/engine_internal.h"
 #include "replication/cluster/sweep.h"
 #include "replication/log/locator.h"
@@ -82,6 +83,7 @@ static void groups_turn(struct engine *e, uint64_t clock)
 {
     DEADLINES_FOR_DUE(&e->rests, g, e->now_ms) {
         leaders_guard_leases(e->broker, g);
+        unacked_budget_note_group(e->broker, g);
         group_turn(e->groups[g].group, e->now_ms, clock_skew_correct(e->clock_skew, g, clock));
     }
 }
