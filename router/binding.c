@@ -123,6 +123,7 @@ struct binding_record *binding_create(struct topology *t, struct exchange_record
     list_append(to_queue ? &to_queue->to : &to_exchange->to, &b->destination_link);
     map_str_set(&source->vhost->bindings, b->identity, b);
     ordered_add(&t->bindings, b->serial, b);
+    ordered_add(&source->vhost->binding_order, b->serial, b);
     if (source->kind == EXCHANGE_DIRECT) key_insert(source, b);
     if (source->kind == EXCHANGE_TOPIC) topic_insert(&source->topics, b);
     if (source->choices) choice_insert(source->choices, source->kind, b);
@@ -141,6 +142,7 @@ void binding_remove(struct topology *t, struct binding_record *b)
     if (source->choices) choice_remove(source->choices, b);
     map_str_remove(&source->vhost->bindings, b->identity);
     ordered_remove(&t->bindings, b->serial);
+    ordered_remove(&b->source->vhost->binding_order, b->serial);
     list_remove(&b->source_link);
     list_remove(&b->destination_link);
     slice_drop(b->identity);

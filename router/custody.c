@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 #include "base/hash.h"
-#include "router/dead_letter_queue.h"
+#include "router/policy_index.h"
 #include "router/recreation_internal.h"
 #include "router/registry.h"
 #include "router/site.h"
@@ -96,35 +96,21 @@ void custody_note_upgrade(struct topology *t, uint16_t old_level)
         if (topology_group_is_there(t, group)) t->members->groups[group].custody.former_nodes |= UNKNOWN_NODES;
 }
 
-static bool names_dead_letter_queue(const struct topology *t, struct slice policy)
-{
-    static const char key[] = "\"" DEAD_LETTER_QUEUE_KEY "\":";
-    return topology_level(t) >= LEVEL_OF_VERSION_1_1 && memmem(policy.data, policy.size, key, sizeof key - 1) != NULL;
-}
-
-static bool names_dead_letter_exchange(const struct topology *t, struct slice policy)
-{
-    static const char key[] = "\"dead-letter-exchange\"";
-    return memmem(policy.data, policy.size, key, sizeof key - 1) != NULL || names_dead_letter_queue(t, policy);
-}
-
 static bool has_dead_letter_policy(const struct topology *t, struct slice vhost)
 {
-    const struct registry_item *policy;
-    for (uint64_t cursor = 0; (policy = registry_next(t, REGISTRY_POLICY, &cursor));)
-        if (slice_equal(policy->vhost, vhost) && names_dead_letter_exchange(t, policy->value)) return true;
-    return false;
+    return policy_index_vhost_has(t, vhost, POLICY_NAMES_DEAD_LETTER_EXCHANGE) ||
+           (topology_level(t) >= LEVEL_OF_VERSION_1_1 && policy_index_vhost_has(t, vhost, POLICY_NAMES_DEAD_LETTER_QUEUE));
 }
 
 /* A queue can lose its dead-letter exchange before its group has reported the first dead letter. Patterns are ignored,
  * because replicated state must not depend on a node's library for regular expressions. */
 static void assume_forwarding(struct topology *t, struct slice vhost)
 {
-    const struct queue_record *queue;
-    for (uint64_t cursor = 0; (queue = topology_next_queue(t, &cursor));)
-        if (!queue->is_log && queue->group <= topology_last_group(t) && custody_overlooks_forwarding(t, queue->group) &&
-            slice_equal(queue->vhost, vhost))
-            t->members->groups[queue->group].custody.has_forwarded = true;
+    const struct vhost *v = vhost_find(t, vhost);
+    for (uint32_t spare = 0; v && v->spare_queues && spare < t->spare_count; spare++) {
+        uint32_t group = t->group_count + 1 + spare;
+        if (v->spare_queues[spare] && custody_overlooks_forwarding(t, group)) t->members->groups[group].custody.has_forwarded = true;
+    }
 }
 
 void custody_note_policy_change(struct topology *t, struct slice vhost)
@@ -134,13 +120,9 @@ void custody_note_policy_change(struct topology *t, struct slice vhost)
 
 void custody_note_policy_set(struct topology *t, struct slice vhost, struct slice value)
 {
-    struct policy_run *run = &t->policy_run;
-    if (!run->vhost || run->vhost != vhost_find(t, vhost)) {
-        *run = (struct policy_run){vhost_find(t, vhost), has_dead_letter_policy(t, vhost)};
-        if (run->is_marked) custody_note_policy_change(t, vhost);
-    }
-    if (names_dead_letter_queue(t, value)) assume_forwarding(t, vhost); /* It may override an argument. */
-    if (!run->is_marked && names_dead_letter_exchange(t, value)) run->vhost = NULL;
+    custody_note_policy_change(t, vhost);
+    if (topology_level(t) >= LEVEL_OF_VERSION_1_1 && policy_text_has(value, POLICY_NAMES_DEAD_LETTER_QUEUE))
+        assume_forwarding(t, vhost); /* It may override an argument. */
 }
 
 struct topology_command custody_confirm_command(uint32_t group, uint64_t version, uint64_t members, bool is_drained)

@@ -27,7 +27,7 @@ struct exchange_record *exchange_create(struct topology *t, struct vhost *v, con
     list_init(&x->from);
     list_init(&x->to);
     map_str_guard(&x->by_key);
-    policy_lay_over_exchange(t, x);
+    ordered_add(&v->exchange_order, x->serial, x);
     map_str_set(&v->exchanges, x->base.name, x);
     ordered_add(&t->exchanges, x->serial, x);
     footprint_count(t, x->vhost, x->creator, footprint_of_exchange(x->base.name, x->base.arguments), 1);
@@ -53,6 +53,7 @@ void exchange_remove(struct topology *t, struct exchange_record *x)
     while (!list_empty(&x->from)) binding_remove(t, LIST_ITEM(x->from.next, struct binding_record, source_link));
     while (!list_empty(&x->to)) binding_remove(t, LIST_ITEM(x->to.next, struct binding_record, destination_link));
     map_str_remove(&x->vhost->exchanges, x->base.name);
+    ordered_remove(&x->vhost->exchange_order, x->serial);
     ordered_remove(&t->exchanges, x->serial);
     footprint_count(t, x->vhost, x->creator, footprint_of_exchange(x->base.name, x->base.arguments), -1);
     map_str_close(&x->by_key);

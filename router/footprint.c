@@ -4,7 +4,7 @@
 #include "router/topology_internal.h"
 
 /* Measured, with the indexes and the allocator's overhead. */
-enum { QUEUE_BYTES = 450, EXCHANGE_BYTES = 650, BINDING_BYTES = 600, TOPIC_WORD_BYTES = 250 };
+enum { QUEUE_BYTES = 500, EXCHANGE_BYTES = 680, BINDING_BYTES = 620, TOPIC_WORD_BYTES = 250 };
 
 struct user_footprint {
     struct footprint sum;

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/split.h"
 #include "router/members_internal.h"
+#include "router/queue_changes.h"
 
 const char *handover_obstacle_text(enum handover_obstacle obstacle)
 {
@@ -88,7 +89,8 @@ static void set_target(struct topology *t, struct queue_record *queue, uint32_t 
     queue->handover.serial = serial;
     queue->handover.obstacle = OBSTACLE_NONE;
     handover_count(t, queue, true);
-    policy_changed(t);
+    queue_changes_note(t, queue);
+    policy_changed_for_noted(t);
 }
 
 static bool is_other_group(void *queue, uint32_t group)
@@ -130,11 +132,9 @@ static void finish(struct topology *t, struct queue_record *queue)
     uint32_t target = queue->handover.target;
     set_target(t, queue, 0, queue->handover.serial);
     custody_note_deletion(t, queue->group, queue->id);
-    t->group_queues[queue->group]--;
-    t->group_queues[target]++;
     queue->handover.former_group = queue->group;
     queue->handover.finished_serial = queue->handover.serial;
-    queue->group = target;
+    queue_set_group(t, LIST_ITEM(queue, struct queue_entry, base), target);
     t->version++;
 }
 

@@ -8,6 +8,7 @@
 #include "router/json.h"
 #include "router/kafka_settings.h"
 #include "router/members.h"
+#include "router/queue_changes.h"
 #include "router/topology_internal.h"
 
 static uint32_t partition_count(const struct topology *t, struct slice vhost, struct slice name)
@@ -29,6 +30,7 @@ static bool configure(struct topology *t, const struct queue_record *stream, str
     if (slice_equal(or_empty_object(kafka_topic_config(t, stream)), item.value)) return false;
     if (!registry_check_value(&item, NULL)) return false;
     registry_put(t, &item);
+    queue_changes_note(t, stream);
     return true;
 }
 
@@ -69,7 +71,7 @@ void kafka_config_alter(struct topology *t, const struct topology_command *c, bo
         const struct queue_record *stream = kafka_topic_partition(t, c->vhost, c->source, (int32_t)i);
         if (stream && configure(t, stream, c->arguments)) has_changed = true;
     }
-    if (has_changed) policy_changed(t);
+    if (has_changed) policy_changed_for_noted(t);
 }
 
 void kafka_config_inherit(struct topology *t, const struct topology_command *bind)
@@ -81,7 +83,7 @@ void kafka_config_inherit(struct topology *t, const struct topology_command *bin
     if (!stream || !stream->is_log || !table_find(stream->arguments, slice_str(KAFKA_TOPIC_ARGUMENT), &topic)) return;
     if (topic.type != 'S' || !slice_equal(topic.bytes, bind->source)) return;
     const struct queue_record *first = kafka_topic_partition(t, bind->vhost, bind->source, 0);
-    if (first && configure(t, stream, kafka_topic_config(t, first))) policy_changed(t);
+    if (first && configure(t, stream, kafka_topic_config(t, first))) policy_changed_for_noted(t);
 }
 
 static bool asks_for_compaction(const struct queue_record *stream, const json_t *config)

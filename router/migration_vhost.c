@@ -23,6 +23,12 @@ void migration_keep_messages(const struct topology *t, const struct queue_record
     if (topology_level(t) >= LEVEL_OF_VERSION_1_3) settings->rules |= RULE_NO_EXPIRY;
 }
 
+bool migration_depends_on(const struct registry_item *item)
+{
+    if (item->kind == REGISTRY_VHOST) return slice_is(item->name, MIGRATION_VHOST);
+    return item->kind == REGISTRY_PARAMETER && slice_is(item->vhost, MIGRATION_VHOST) && split_begins(item->detail, "kept ");
+}
+
 /* A bridge kept named auto-delete queues beyond their last consumer, until it had moved their messages. It has saved a
  * parameter for each vhost in which it did so. */
 static bool may_have_kept_backlog(const struct topology *t, const struct queue_record *queue)

@@ -18,4 +18,8 @@ bool migration_holds_queue(const struct topology *t, struct slice name);
 /* Removes from `settings` whatever would delete messages that a bridge has left in `queue`. */
 void migration_keep_messages(const struct topology *t, const struct queue_record *queue, struct queue_settings *settings);
 
+struct registry_item;
+/* Returns whether the functions above may decide otherwise when this item is created or removed. */
+bool migration_depends_on(const struct registry_item *item);
+
 #endif

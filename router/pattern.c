@@ -55,6 +55,16 @@ bool pattern_matches(const struct pattern *p, struct slice text)
     return pcre2_match(p->code, subject, text.size, 0, 0, p->found, p->limits) >= 0;
 }
 
+bool pattern_may_match(const struct pattern *p, struct slice text)
+{
+    enum { FEW_STEPS = 200 };
+    const uint8_t *subject = text.size ? text.data : (const uint8_t *)"";
+    pcre2_set_match_limit(p->limits, FEW_STEPS);
+    int result = pcre2_match(p->code, subject, text.size, 0, 0, p->found, p->limits);
+    pcre2_set_match_limit(p->limits, PATTERN_STEPS_MAX);
+    return result != PCRE2_ERROR_NOMATCH;
+}
+
 bool pattern_matches_once(struct slice expression, struct slice text)
 {
     struct pattern *p = compile(expression, NULL);

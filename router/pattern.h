@@ -17,6 +17,8 @@ struct pattern;
 struct pattern *pattern_create(struct slice expression, struct err *err);
 void pattern_destroy(struct pattern *p); /* NULL is fine */
 bool pattern_matches(const struct pattern *p, struct slice text);
+/* Gives up after a few steps, and then returns true. It is false only if pattern_matches() is. */
+bool pattern_may_match(const struct pattern *p, struct slice text);
 /* For an expression that is used once, and so not worth compiling to machine code. False if it does not compile. */
 bool pattern_matches_once(struct slice expression, struct slice text);
 

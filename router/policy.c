@@ -1,7 +1,5 @@
 #include "router/policy.h"
 
-#include <stdlib.h>
-
 #include "base/field_table.h"
 #include "router/creator.h"
 #include "router/dead_letter_queue.h"
@@ -11,7 +9,8 @@
 #include "router/members.h"
 #include "router/migration_vhost.h"
 #include "router/pattern.h"
-#include "router/policy_alternates.h"
+#include "router/policy_index.h"
+#include "router/queue_changes.h"
 #include "router/queue_defaults.h"
 #include "router/retention_upgrade.h"
 #include "router/setting_syntax.h"
@@ -25,40 +24,6 @@ enum { DEFAULT_FIRST_RETRY_MS = 1000 };
 #define REPLAY_BYTES_KEY "replay-bytes"
 #define DEAD_LETTER_EXCHANGE_KEY "dead-letter-exchange"
 #define DEAD_LETTER_ROUTING_KEY "dead-letter-routing-key"
-
-enum target { CLASSIC_QUEUES = 1, QUORUM_QUEUES = 2, STREAMS = 4, EXCHANGES = 8 };
-
-struct policy {
-    const struct registry_item *item;
-    json_t *value; /* owned; the rest borrows from it */
-    const json_t *definition;
-    struct pattern *pattern; /* NULL: it does not compile here, and fits nothing */
-    int64_t priority;
-    unsigned targets;            /* bits of enum target */
-    unsigned unsuited;           /* the queue types that lack one of its keys in RabbitMQ */
-    struct policy *same_pattern; /* only in read_list() */
-};
-
-struct policies {
-    uint64_t version; /* registry_version() of what is kept */
-    struct policy_list {
-        struct policy *items; /* by vhost, priority (highest first), name */
-        size_t count;
-    } lists[2]; /* users', operators' */
-    bool alternates_are_outdated;
-};
-
-/* --- decoding --- */
-
-static unsigned targets_of(struct slice apply_to)
-{
-    const unsigned queues = CLASSIC_QUEUES | QUORUM_QUEUES | STREAMS;
-    if (slice_is(apply_to, "queues")) return queues;
-    if (slice_is(apply_to, "classic_queues")) return CLASSIC_QUEUES;
-    if (slice_is(apply_to, "quorum_queues")) return QUORUM_QUEUES;
-    if (slice_is(apply_to, "streams")) return STREAMS;
-    return slice_is(apply_to, "exchanges") ? EXCHANGES : queues | EXCHANGES;
-}
 
 static bool is_stream_key(const char *key)
 {
@@ -82,114 +47,6 @@ static bool suits_streams(const struct policy *p)
     return json_object_get(p->definition, "max-length-bytes") != NULL;
 }
 
-/* RabbitMQ passes over a policy that has a key which the queue's type lacks, so its users often have one policy for each type. */
-static unsigned unsuited_types(const json_t *definition)
-{
-    static const struct {
-        const char *key;
-        unsigned lacking;
-    } keys[] = {{"delivery-limit", CLASSIC_QUEUES},
-                {"dead-letter-strategy", CLASSIC_QUEUES},
-                {"max-in-memory-length", CLASSIC_QUEUES},
-                {"max-in-memory-bytes", CLASSIC_QUEUES},
-                {"target-group-size", CLASSIC_QUEUES},
-                {"ha-mode", QUORUM_QUEUES}, /* The other ha- keys require it. */
-                {"max-priority", QUORUM_QUEUES},
-                {"queue-mode", QUORUM_QUEUES},
-                {"queue-master-locator", QUORUM_QUEUES},
-                {"max-age", CLASSIC_QUEUES | QUORUM_QUEUES},
-                {"stream-max-segment-size-bytes", CLASSIC_QUEUES | QUORUM_QUEUES},
-                {"initial-cluster-size", CLASSIC_QUEUES | QUORUM_QUEUES}};
-    unsigned types = 0;
-    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
-        if (json_object_get(definition, keys[i].key)) types |= keys[i].lacking;
-    return types;
-}
-
-/* Takes a compiled pattern from `earlier` if it can, because compiling costs far more than the rest. */
-static struct pattern *pattern_for(struct slice text, struct map_str *earlier)
-{
-    struct policy *donor = map_str_get(earlier, text);
-    if (!donor) return pattern_create(text, NULL);
-    struct pattern *pattern = donor->pattern;
-    donor->pattern = NULL;
-    if (donor->same_pattern) map_str_set(earlier, json_text(donor->value, "pattern"), donor->same_pattern);
-    else map_str_remove(earlier, text);
-    return pattern;
-}
-
-static struct policy decode(const struct registry_item *item, struct map_str *earlier)
-{
-    struct policy p = {.item = item, .value = json_of(item->value, NULL)};
-    p.definition = json_object_get(p.value, "definition");
-    p.pattern = pattern_for(json_text(p.value, "pattern"), earlier);
-    p.priority = json_integer_value(json_object_get(p.value, "priority"));
-    p.targets = targets_of(json_text(p.value, "apply-to"));
-    p.unsuited = unsuited_types(p.definition);
-    return p;
-}
-
-static int compare(const void *left, const void *right)
-{
-    const struct policy *a = left, *b = right;
-    int order = slice_compare(a->item->vhost, b->item->vhost);
-    if (!order && a->priority != b->priority) order = a->priority > b->priority ? -1 : 1;
-    return order ? order : slice_compare(a->item->name, b->item->name);
-}
-
-static void forget(struct policy_list *list)
-{
-    for (size_t i = 0; i < list->count; i++) {
-        pattern_destroy(list->items[i].pattern);
-        json_decref(list->items[i].value);
-    }
-    mem_free(list->items);
-    *list = (struct policy_list){0};
-}
-
-static void read_list(const struct topology *t, enum registry_kind kind, struct policy_list *list)
-{
-    const struct registry_item *item;
-    struct policy_list old = *list;
-    struct map_str earlier = {0}; /* the old policies, by pattern */
-    for (size_t i = 0; i < old.count; i++) {
-        struct slice text = json_text(old.items[i].value, "pattern");
-        old.items[i].same_pattern = map_str_get(&earlier, text);
-        map_str_set(&earlier, text, &old.items[i]);
-    }
-    *list = (struct policy_list){0};
-    if (registry_count(t, kind)) {
-        list->items = mem_zalloc(registry_count(t, kind) * sizeof *list->items);
-        for (uint64_t cursor = 0; (item = registry_next(t, kind, &cursor));)
-            list->items[list->count++] = decode(item, &earlier);
-        qsort(list->items, list->count, sizeof *list->items, compare);
-    }
-    map_str_close(&earlier);
-    forget(&old);
-}
-
-static const struct policies *policies_of(const struct topology *t)
-{
-    struct policies *p = t->policies;
-    if (p->version == policy_version(t)) return p;
-    read_list(t, REGISTRY_POLICY, &p->lists[0]);
-    read_list(t, REGISTRY_OPERATOR_POLICY, &p->lists[1]);
-    p->version = policy_version(t);
-    return p;
-}
-
-struct policies *policies_create(void)
-{
-    return mem_zalloc(sizeof(struct policies));
-}
-
-void policies_destroy(struct policies *p)
-{
-    forget(&p->lists[0]);
-    forget(&p->lists[1]);
-    mem_free(p);
-}
-
 uint64_t policy_version(const struct topology *t)
 {
     return t->policy_version;
@@ -197,31 +54,16 @@ uint64_t policy_version(const struct topology *t)
 
 /* --- which fit --- */
 
-static size_t first_of_vhost(const struct policy_list *list, struct slice vhost)
+static bool fits(struct policy *p, struct slice name, enum policy_target target)
 {
-    size_t low = 0, high = list->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (slice_compare(list->items[middle].item->vhost, vhost) < 0) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return (p->targets & target) && policy_pattern(p) && pattern_matches(policy_pattern(p), name);
 }
 
-static bool fits(const struct policy *p, struct slice name, enum target target)
+/* Returns the list from the first policy that fits on. It is empty if none does. */
+static ranked_policies fitting(ranked_policies list, struct slice name, enum policy_target target)
 {
-    return (p->targets & target) && p->pattern && pattern_matches(p->pattern, name);
-}
-
-static const struct policy *fitting(const struct policy_list *list, struct slice vhost, struct slice name,
-                                    enum target target)
-{
-    for (size_t i = first_of_vhost(list, vhost); i < list->count; i++) {
-        const struct policy *p = &list->items[i];
-        if (!slice_equal(p->item->vhost, vhost)) return NULL;
-        if (fits(p, name, target)) return p;
-    }
-    return NULL;
+    while (*list && !fits(*list, name, target)) list++;
+    return list;
 }
 
 static bool has_argument(const struct queue_record *queue, const struct setting_row *row)
@@ -245,26 +87,20 @@ static bool decides_own_compaction(const struct topology *t, const struct queue_
 
 /* Returns the policy that compacts the stream, or NULL. It need not have the highest priority, because any other policy
  * could then delete the last values of keys. */
-static const struct policy *compacting_policy(const struct topology *t, const struct policy_list *list,
-                                              const struct queue_record *stream)
+static const struct policy *compacting_policy(const struct topology *t, ranked_policies list, const struct queue_record *stream)
 {
-    for (size_t i = first_of_vhost(list, stream->vhost); i < list->count; i++) {
-        const struct policy *p = &list->items[i];
-        if (!slice_equal(p->item->vhost, stream->vhost)) break;
-        if (json_object_get(p->definition, COMPACTION_KEY) && fits(p, stream->name, STREAMS))
-            return decides_own_compaction(t, stream) ? NULL : p;
-    }
+    for (; *list; list++)
+        if (json_object_get((*list)->definition, COMPACTION_KEY) && fits(*list, stream->name, STREAMS))
+            return decides_own_compaction(t, stream) ? NULL : *list;
     return NULL;
 }
 
-/* `best` is the stream's matching policy with the highest priority, or NULL. */
-static struct policy_fallback fallback_of(const struct topology *t, const struct policy_list *list,
-                                          const struct policy *best, const struct queue_record *stream)
+/* `best` begins with the stream's matching policy with the highest priority, or is empty. */
+static struct policy_fallback fallback_of(const struct topology *t, ranked_policies best, const struct queue_record *stream)
 {
-    if (!best || suits_streams(best) || topology_level(t) < LEVEL_OF_VERSION_1_1 || retention_has_old_rules(t))
+    if (!*best || suits_streams(*best) || topology_level(t) < LEVEL_OF_VERSION_1_1 || retention_has_old_rules(t))
         return (struct policy_fallback){0};
-    for (const struct policy *p = best + 1; p < list->items + list->count; p++) {
-        if (!slice_equal(p->item->vhost, stream->vhost)) break;
+    for (struct policy *p; (p = *++best);) {
         if (!suits_streams(p) || !fits(p, stream->name, STREAMS)) continue;
         bool is_withheld = stream->id && stream->id <= withheld_policy_last_queue(t, p->item, WITHHELD_FROM_STREAMS);
         return (struct policy_fallback){p->item, is_withheld ? NULL : p->definition};
@@ -272,30 +108,24 @@ static struct policy_fallback fallback_of(const struct topology *t, const struct
     return (struct policy_fallback){0};
 }
 
-/* Returns the policy of the same vhost that `p` outranks directly, or NULL. */
-static const struct policy *next_lower(const struct policy_list *list, const struct policy *p)
+/* Returns the policy that replaces the list's first for queues of this type, or NULL. With the same pattern, it could otherwise
+ * never apply. With another pattern, the first may well be meant for this queue, because all its keys work in Warren. */
+static const struct policy *twin_for_type(ranked_policies list, enum policy_target type)
 {
-    return p + 1 < list->items + list->count && slice_equal(p[1].item->vhost, p->item->vhost) ? p + 1 : NULL;
-}
-
-/* Returns the policy that replaces `best` for queues of this type, or NULL. With the same pattern, it could otherwise never
- * apply. With another pattern, `best` may well be meant for this queue, because all its keys work in Warren. */
-static const struct policy *twin_for_type(const struct policy_list *list, const struct policy *best, enum target type)
-{
+    const struct policy *best = *list;
     if (!(best->targets & best->unsuited & type)) return NULL;
-    for (const struct policy *p = best; (p = next_lower(list, p));)
-        if ((p->targets & ~p->unsuited & type) && slice_equal(json_text(p->value, "pattern"), json_text(best->value, "pattern")))
-            return p;
+    for (const struct policy *p; (p = *++list);)
+        if ((p->targets & ~p->unsuited & type) && slice_equal(p->expression, best->expression)) return p;
     return NULL;
 }
 
-/* `best` may be NULL. */
-static const struct policy *choose_by_type(const struct topology *t, const struct policy_list *list, const struct policy *best,
-                                           const struct queue_record *queue, enum target type)
+/* `best` may be empty. */
+static ranked_policies choose_by_type(const struct topology *t, ranked_policies best, const struct queue_record *queue,
+                                      enum policy_target type)
 {
-    const struct policy *twin = best ? twin_for_type(list, best, type) : NULL;
+    const struct policy *twin = *best ? twin_for_type(best, type) : NULL;
     if (!twin || (queue->id && queue->id <= withheld_policy_last_queue(t, twin->item, WITHHELD_FROM_QUEUES))) return best;
-    while (best != twin && ((best->unsuited & type) || !fits(best, queue->name, type))) best++; /* One between them goes first. */
+    while (*best != twin && (((*best)->unsuited & type) || !fits(*best, queue->name, type))) best++; /* One between them goes first. */
     return best;
 }
 
@@ -304,11 +134,11 @@ static bool keeps_copies(const struct policy *p)
     return json_object_get(p->definition, REPLAY_AGE_KEY) || json_object_get(p->definition, REPLAY_BYTES_KEY);
 }
 
-/* Otherwise a policy that says nothing about replay would delete the copies by matching for a moment. The vhost has a policy. */
-static const json_t *replay_definition(const struct policy_list *list, const struct queue_record *queue, enum target type)
+/* Otherwise a policy that says nothing about replay would delete the copies by matching for a moment. */
+static const json_t *replay_definition(ranked_policies list, const struct queue_record *queue, enum policy_target type)
 {
-    for (const struct policy *p = &list->items[first_of_vhost(list, queue->vhost)]; p; p = next_lower(list, p))
-        if (keeps_copies(p) && fits(p, queue->name, type)) return p->definition;
+    for (; *list; list++)
+        if (keeps_copies(*list) && fits(*list, queue->name, type)) return (*list)->definition;
     return NULL;
 }
 
@@ -339,80 +169,78 @@ static bool is_private_from(const struct topology *t, const struct policy *p, co
     return owner.size && !(record && slice_equal(owner, creator_of_queue(record)));
 }
 
-/* A queue must not discard what RabbitMQ would dead-letter with the same policies. */
-static const json_t *dead_letter_definition(const struct topology *t, const struct policy_list *list, const struct policy *own,
-                                            const struct queue_record *queue, enum target type)
+/* A queue must not discard what RabbitMQ would dead-letter with the same policies. `list` begins with the queue's own. */
+static const json_t *dead_letter_definition(const struct topology *t, ranked_policies list, const struct queue_record *queue,
+                                            enum policy_target type)
 {
-    if (!(own->unsuited & type) || json_object_get(own->definition, DEAD_LETTER_EXCHANGE_KEY)) return NULL;
+    if (!((*list)->unsuited & type) || json_object_get((*list)->definition, DEAD_LETTER_EXCHANGE_KEY)) return NULL;
     if (has_argument(queue, setting_of_key(DEAD_LETTER_EXCHANGE_KEY))) return NULL;
-    for (const struct policy *p = own; (p = next_lower(list, p));)
+    for (struct policy *p; (p = *++list);)
         if (!(p->unsuited & type) && fits(p, queue->name, type))
             return json_object_get(p->definition, DEAD_LETTER_EXCHANGE_KEY) && !is_private_from(t, p, queue) ? p->definition : NULL;
     return NULL;
 }
 
 /* `queue` is NULL for an exchange. */
-static void match(const struct topology *t, struct slice vhost, struct slice name, enum target target,
+static void match(const struct topology *t, struct slice vhost, struct slice name, enum policy_target target,
                   const struct queue_record *queue, struct policy_match *m)
 {
-    const struct policies *p = policies_of(t);
-    const struct policy *own = fitting(&p->lists[0], vhost, name, target);
-    const struct policy *operators = fitting(&p->lists[1], vhost, name, target);
+    ranked_policies best = fitting(policy_index_candidates(t, REGISTRY_POLICY, vhost, name), name, target), chosen = best;
+    ranked_policies of_operators = fitting(policy_index_candidates(t, REGISTRY_OPERATOR_POLICY, vhost, name), name, target);
     bool chooses = (target & (CLASSIC_QUEUES | QUORUM_QUEUES)) && topology_level(t) >= LEVEL_OF_VERSION_1_3;
-    if (chooses) own = choose_by_type(t, &p->lists[0], own, queue, target);
-    if (chooses) operators = choose_by_type(t, &p->lists[1], operators, queue, target);
+    if (chooses) chosen = choose_by_type(t, best, queue, target);
+    if (chooses) of_operators = choose_by_type(t, of_operators, queue, target);
+    const struct policy *own = *chosen, *operators = *of_operators;
     *m = (struct policy_match){own ? own->item : NULL, operators ? operators->item : NULL, own ? own->definition : NULL,
                                operators ? operators->definition : NULL};
-    if (own) m->pattern = json_text(own->value, "pattern");
-    if (chooses && own) m->replay_definition = replay_definition(&p->lists[0], queue, target);
-    if (chooses && own) m->dead_letter_definition = dead_letter_definition(t, &p->lists[0], own, queue, target);
+    if (own) m->pattern = own->expression;
+    if (chooses && own) m->replay_definition = replay_definition(best, queue, target);
+    if (chooses && own) m->dead_letter_definition = dead_letter_definition(t, chosen, queue, target);
     if (chooses && own) m->is_private = is_private_from(t, own, queue);
     if (target != STREAMS) return;
-    const struct policy *compacting = compacting_policy(t, &p->lists[0], queue);
-    m->fallback = compacting ? (struct policy_fallback){compacting->item, compacting->definition}
-                             : fallback_of(t, &p->lists[0], own, queue);
-    m->operator_fallback = fallback_of(t, &p->lists[1], operators, queue);
+    const struct policy *compacting = compacting_policy(t, best, queue);
+    m->fallback = compacting ? (struct policy_fallback){compacting->item, compacting->definition} : fallback_of(t, best, queue);
+    m->operator_fallback = fallback_of(t, of_operators, queue);
 }
 
 /* Patterns are ignored, because replicated state must not depend on a node's library for regular expressions. */
-static void withhold_outranked(struct topology *t, const struct policy_list *list)
+static void withhold_outranked(struct topology *t, ranked_policies list)
 {
-    const struct policy *for_queues = NULL;
-    for (size_t i = 0; i < list->count; i++) {
-        const struct policy *p = &list->items[i];
-        if (!(p->targets & STREAMS)) continue;
-        if (!suits_streams(p)) for_queues = p;
-        else if (for_queues && slice_equal(for_queues->item->vhost, p->item->vhost))
-            withheld_policy_add(t, p->item, WITHHELD_FROM_STREAMS);
+    bool is_outranked = false;
+    for (; *list; list++) {
+        if (!((*list)->targets & STREAMS)) continue;
+        if (!suits_streams(*list)) is_outranked = true;
+        else if (is_outranked) withheld_policy_add(t, (*list)->item, WITHHELD_FROM_STREAMS);
     }
 }
 
 void policy_withhold_outranked(struct topology *t)
 {
     if (!t->last_queue_id) return;
-    const struct policies *p = policies_of(t);
-    withhold_outranked(t, &p->lists[0]);
-    withhold_outranked(t, &p->lists[1]);
+    policy_index_visit_vhosts(t, REGISTRY_POLICY, withhold_outranked);
+    policy_index_visit_vhosts(t, REGISTRY_OPERATOR_POLICY, withhold_outranked);
+}
+
+static void withhold_twins(struct topology *t, ranked_policies list)
+{
+    for (; *list; list++) {
+        const struct policy *classic = twin_for_type(list, CLASSIC_QUEUES), *quorum = twin_for_type(list, QUORUM_QUEUES);
+        if (classic) withheld_policy_add(t, classic->item, WITHHELD_FROM_QUEUES);
+        if (quorum) withheld_policy_add(t, quorum->item, WITHHELD_FROM_QUEUES);
+    }
 }
 
 void policy_withhold_twins(struct topology *t)
 {
-    const struct policies *all = policies_of(t);
-    for (size_t kind = 0; t->last_queue_id && kind < 2; kind++) {
-        const struct policy_list *list = &all->lists[kind];
-        for (size_t i = 0; i < list->count; i++) {
-            const struct policy *classic = twin_for_type(list, &list->items[i], CLASSIC_QUEUES);
-            const struct policy *quorum = twin_for_type(list, &list->items[i], QUORUM_QUEUES);
-            if (classic) withheld_policy_add(t, classic->item, WITHHELD_FROM_QUEUES);
-            if (quorum) withheld_policy_add(t, quorum->item, WITHHELD_FROM_QUEUES);
-        }
-    }
+    if (!t->last_queue_id) return;
+    policy_index_visit_vhosts(t, REGISTRY_POLICY, withhold_twins);
+    policy_index_visit_vhosts(t, REGISTRY_OPERATOR_POLICY, withhold_twins);
 }
 
 void policy_of_queue(const struct topology *t, const struct queue_record *queue, struct policy_match *m)
 {
     struct table_value type;
-    enum target target = CLASSIC_QUEUES;
+    enum policy_target target = CLASSIC_QUEUES;
     if (table_find(queue->arguments, slice_str("x-queue-type"), &type) && type.type == 'S') {
         if (slice_is(type.bytes, "quorum")) target = QUORUM_QUEUES;
         if (slice_is(type.bytes, "stream")) target = STREAMS;
@@ -714,31 +542,29 @@ bool policy_compacts(const struct topology *t, uint64_t queue_id)
 
 /* --- exchanges --- */
 
-void policy_lay_over_exchange(struct topology *t, struct exchange_record *x)
+struct slice policy_alternate_of(struct topology *t, struct exchange_record *x)
 {
-    if (!x->base.name.size) return; /* the default exchange has no alternate, whatever a policy for all says */
+    /* the default exchange has no alternate, whatever a policy for all says */
+    if (x->alternate_version == t->policy_version || !x->base.name.size) return x->alternate;
     struct table_value argument;
     struct policy_match m = {0};
     bool own = table_find(x->base.arguments, slice_str("alternate-exchange"), &argument) && argument.type == 'S';
-    if (!own && registry_count(t, REGISTRY_POLICY) + registry_count(t, REGISTRY_OPERATOR_POLICY) > 0)
-        policy_of_exchange(t, &x->base, &m);
+    if (!own) policy_of_exchange(t, &x->base, &m);
     struct slice name = own ? argument.bytes : word(&m, "alternate-exchange");
-    if (!name.data == !x->alternate.data && slice_equal(name, x->alternate)) return;
     slice_drop(x->alternate);
     x->alternate = name.data ? slice_keep(name) : (struct slice){0};
+    x->alternate_version = t->policy_version;
+    return x->alternate;
+}
+
+void policy_changed_for_noted(struct topology *t)
+{
+    t->policy_version++;
+    t->version++; /* Routes may lead to another alternate exchange. */
 }
 
 void policy_changed(struct topology *t)
 {
-    t->policy_version++;
-    t->version++; /* Routes may lead to another alternate exchange. */
-    t->policies->alternates_are_outdated = true;
-}
-
-void policy_update_alternates(struct topology *t)
-{
-    struct exchange_record *x;
-    if (!t->policies->alternates_are_outdated) return;
-    t->policies->alternates_are_outdated = false;
-    for (uint64_t cursor = 0; (x = ordered_next(&t->exchanges, &cursor));) policy_lay_over_exchange(t, x);
+    queue_changes_note_all(t);
+    policy_changed_for_noted(t);
 }

@@ -6,6 +6,7 @@
 #include "router/kafka_topic.h"
 #include "router/members_internal.h"
 #include "router/queue_arguments.h"
+#include "router/queue_changes.h"
 #include "router/setting_table.h"
 
 bool topology_is_reply_queue(struct slice name)
@@ -21,6 +22,41 @@ static void count_reply_queue(struct topology *t, struct queue_entry *q, int dif
     q->vhost->reply_queues += (size_t)difference;
 }
 
+/* `difference` is 1 or -1. */
+static void count_in_group(struct topology *t, struct queue_entry *q, int difference)
+{
+    struct vhost *v = q->vhost;
+    if (difference > 0) queue_changes_add(t, q);
+    else queue_changes_remove(t, q);
+    t->group_queues[q->base.group] += (uint32_t)difference;
+    if (q->base.is_log || q->base.group <= t->group_count) return;
+    if (!v->spare_queues) v->spare_queues = mem_zalloc(t->spare_count * sizeof *v->spare_queues);
+    v->spare_queues[q->base.group - t->group_count - 1] += (uint32_t)difference;
+}
+
+static void add_to_owner(struct topology *t, struct queue_entry *q)
+{
+    struct ordered *owned = map_u64_get(&t->owned, q->base.owner);
+    if (!owned) map_u64_set(&t->owned, q->base.owner, owned = mem_zalloc(sizeof *owned));
+    ordered_add(owned, q->base.id, q);
+}
+
+static void remove_from_owner(struct topology *t, const struct queue_entry *q)
+{
+    struct ordered *owned = map_u64_get(&t->owned, q->base.owner);
+    ordered_remove(owned, q->base.id);
+    if (owned->live) return;
+    mem_free(owned->items);
+    mem_free(map_u64_remove(&t->owned, q->base.owner));
+}
+
+void queue_set_group(struct topology *t, struct queue_entry *q, uint32_t group)
+{
+    count_in_group(t, q, -1);
+    q->base.group = group;
+    count_in_group(t, q, 1);
+}
+
 struct queue_entry *queue_create(struct topology *t, struct vhost *v, const struct queue_record *what,
                                  struct slice creator)
 {
@@ -34,15 +70,16 @@ struct queue_entry *queue_create(struct topology *t, struct vhost *v, const stru
     q->vhost = v;
     q->era = t->era;
     list_init(&q->to);
-    list_init(&q->owned_link);
-    if (q->base.exclusive) list_append(&t->owned, &q->owned_link);
+    if (q->base.exclusive) add_to_owner(t, q);
     map_str_set(&v->queues, q->base.name, q);
+    sorted_set_add(&v->queue_names, &q->base.name);
     map_u64_set(&t->queues_by_id, q->base.id, q);
     ordered_add(&t->queues, q->base.id, q);
+    ordered_add(&v->queue_order, q->base.id, q);
     count_reply_queue(t, q, 1);
     footprint_count(t, q->vhost, q->creator, footprint_of_queue(q->base.name, q->base.arguments), 1);
     if (q->base.id > t->last_queue_id) t->last_queue_id = q->base.id;
-    if (q->base.group <= t->group_count + t->spare_count) t->group_queues[q->base.group]++;
+    count_in_group(t, q, 1);
     handover_count(t, &q->base, true);
     t->version++;
     return q;
@@ -56,13 +93,15 @@ void queue_remove(struct topology *t, struct queue_entry *q)
                                    .name = slice_str(KAFKA_CONFIG_COMPONENT),
                                    .detail = q->base.name};
     if (q->base.is_log) registry_remove(t, &config);
-    list_remove(&q->owned_link);
+    if (q->base.exclusive) remove_from_owner(t, q);
     count_reply_queue(t, q, -1);
     footprint_count(t, q->vhost, q->creator, footprint_of_queue(q->base.name, q->base.arguments), -1);
     map_str_remove(&q->vhost->queues, q->base.name);
+    sorted_set_remove(&q->vhost->queue_names, q->base.name);
     map_u64_remove(&t->queues_by_id, q->base.id);
     ordered_remove(&t->queues, q->base.id);
-    if (q->base.group <= t->group_count + t->spare_count) t->group_queues[q->base.group]--;
+    ordered_remove(&q->vhost->queue_order, q->base.id);
+    count_in_group(t, q, -1);
     custody_note_deletion(t, q->base.group, q->base.id);
     if (q->base.handover.target) custody_note_deletion(t, q->base.handover.target, q->base.id);
     handover_count(t, &q->base, false);
@@ -212,22 +251,25 @@ void queue_pause(struct topology *t, const struct topology_command *c, bool chan
     uint8_t paused = (uint8_t)((q->base.paused | c->node) & ~c->epoch & PAUSE_BOTH);
     if (!change || paused == q->base.paused) return;
     q->base.paused = paused;
-    policy_changed(t);
+    queue_changes_note(t, &q->base);
+    policy_changed_for_noted(t);
 }
 
-static bool is_gone(const struct topology_command *c, uint64_t owner)
+static bool is_of_ended_life(const struct topology_command *c, uint64_t owner)
 {
-    if (c->connection) return owner == c->connection;
     return owner >> 56 == c->node && (owner >> 32 & 0xffffff) <= c->epoch; /* as in a port's id */
 }
 
 void owners_gone(struct topology *t, const struct topology_command *c, bool change)
 {
+    struct queue_entry *q;
+    uint64_t cursor = 0;
     if (!change) return;
-    LIST_FOR_SAFE(&t->owned, link)
-    {
-        struct queue_entry *q = LIST_ITEM(link, struct queue_entry, owned_link);
-        if (is_gone(c, q->base.owner)) queue_remove(t, q);
+    if (c->connection) {
+        for (struct ordered *owned; (owned = map_u64_get(&t->owned, c->connection));) queue_remove(t, ordered_next(owned, &cursor));
+        return;
     }
-    if (!c->connection) life_gone(t, c->node, c->epoch);
+    while (t->owned.count && (q = ordered_next(&t->queues, &cursor)))
+        if (q->base.exclusive && is_of_ended_life(c, q->base.owner)) queue_remove(t, q);
+    life_gone(t, c->node, c->epoch);
 }

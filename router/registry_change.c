@@ -6,7 +6,10 @@
 #include "router/kafka_topic.h"
 #include "router/members.h"
 #include "router/members_internal.h"
+#include "router/migration_vhost.h"
 #include "router/policy.h"
+#include "router/queue_changes.h"
+#include "router/registry_changes.h"
 #include "router/shovel_progress.h"
 #include "router/topology_internal.h"
 #include "router/vhost_quota.h"
@@ -80,6 +83,13 @@ static bool limit_is_available(const struct topology *t, const struct registry_i
     return false;
 }
 
+/* Notes the queues whose settings depend on the stored policy or topic configuration `item`, which may be NULL. */
+static void note_concerned_queues(struct topology *t, const struct registry_item *item)
+{
+    if (item && is_policy(item->kind)) queue_changes_note_policy(t, item);
+    else if (item) queue_changes_note(t, topology_queue(t, item->vhost, item->detail));
+}
+
 void registry_set(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     struct registry_item item;
@@ -97,16 +107,19 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
         kafka_config_alter(t, c, change, r);
         return;
     }
-    r->created = !registry_find(t, item.kind, item.vhost, item.name, item.detail);
+    const struct registry_item *old = registry_find(t, item.kind, item.vhost, item.name, item.detail);
+    r->created = !old;
     if (!change) return;
     if (item.kind == REGISTRY_VHOST && r->created) vhost_create_predeclared(t, item.name);
-    bool new_words =
-        !r->created && !slice_equal(registry_find(t, item.kind, item.vhost, item.name, item.detail)->value, item.value);
+    bool new_words = old && !slice_equal(old->value, item.value);
     bool changes_policy = (r->created || new_words) && (is_policy(item.kind) || is_topic_config(&item));
     if (is_policy(item.kind) && withheld_policy_release(t, &item)) changes_policy = true;
     if (changes_policy) custody_note_policy_set(t, item.vhost, item.value);
+    if (changes_policy) note_concerned_queues(t, old);
     registry_put(t, &item);
-    if (changes_policy) policy_changed(t);
+    if (changes_policy) note_concerned_queues(t, registry_find(t, item.kind, item.vhost, item.name, item.detail));
+    if (changes_policy) policy_changed_for_noted(t);
+    if (r->created && migration_depends_on(&item)) policy_changed(t);
 }
 
 static void not_there(struct topology_result *r, const struct registry_item *item)
@@ -119,32 +132,17 @@ static void not_there(struct topology_result *r, const struct registry_item *ite
                SLICE_FORMAT(item->vhost), item->vhost.size ? "'" : "");
 }
 
-static bool is_in_vhost(const struct registry_item *item, struct slice vhost)
-{
-    return slice_equal(item->vhost, vhost);
-}
-
-static bool is_of_user(const struct registry_item *item, struct slice user)
-{
-    return slice_equal(item->name, user);
-}
-
 static void clear_vhost(struct topology *t, struct slice name)
 {
     static const enum registry_kind kinds[] = {REGISTRY_PERMISSION, REGISTRY_TOPIC_PERMISSION, REGISTRY_VHOST_LIMIT,
                                                REGISTRY_POLICY,     REGISTRY_OPERATOR_POLICY,  REGISTRY_PARAMETER};
     const struct registry_item *policy;
     for (enum registry_kind kind = REGISTRY_POLICY; kind <= REGISTRY_OPERATOR_POLICY; kind++)
-        for (uint64_t cursor = 0; (policy = registry_next(t, kind, &cursor));)
-            if (is_in_vhost(policy, name)) withheld_policy_release(t, policy);
-    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) registry_remove_where(t, kinds[i], is_in_vhost, name);
+        for (uint64_t cursor = registry_seek(t, kind, name, (struct slice){0});
+             (policy = registry_next(t, kind, &cursor)) && slice_equal(policy->vhost, name);)
+            withheld_policy_release(t, policy);
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) registry_remove_in_vhost(t, kinds[i], name);
     vhost_remove(t, vhost_find(t, name));
-}
-
-static void clear_user(struct topology *t, struct slice name)
-{
-    static const enum registry_kind kinds[] = {REGISTRY_PERMISSION, REGISTRY_TOPIC_PERMISSION, REGISTRY_USER_LIMIT};
-    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) registry_remove_where(t, kinds[i], is_of_user, name);
 }
 
 void registry_clear(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
@@ -164,11 +162,13 @@ void registry_clear(struct topology *t, const struct topology_command *c, bool c
     if (!change) return;
     shovel_progress_forget(t, &key);
     if (key.kind == REGISTRY_VHOST) clear_vhost(t, key.name);
-    if (key.kind == REGISTRY_USER) clear_user(t, key.name);
+    if (key.kind == REGISTRY_USER) registry_remove_of_user(t, key.name);
     if (is_policy(key.kind) || is_topic_config(&key)) custody_note_policy_change(t, key.vhost);
     if (is_policy(key.kind)) withheld_policy_release(t, &key);
+    if (is_policy(key.kind) || is_topic_config(&key)) note_concerned_queues(t, item);
     registry_remove(t, &key);
-    if (is_policy(key.kind) || is_topic_config(&key) || key.kind == REGISTRY_VHOST) policy_changed(t);
+    if (is_policy(key.kind) || is_topic_config(&key) || key.kind == REGISTRY_VHOST) policy_changed_for_noted(t);
+    if (migration_depends_on(&key)) policy_changed(t);
 }
 
 void registry_seed(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
@@ -179,7 +179,7 @@ void registry_seed(struct topology *t, const struct topology_command *c, bool ch
     }
     if (!change) return;
     t->seeded = true;
-    t->registry_version++;
+    registry_changes_forget(t);
     struct reader items = reader_of(c->arguments);
     for (int i = 0; i < REGISTRY_SEED_ITEMS_MAX && reader_left(&items); i++) {
         struct topology_command item;

@@ -6,7 +6,6 @@
 #include "base/split.h"
 #include "base/table_index.h"
 #include "router/federation.h"
-#include "router/policy_alternates.h"
 #include "router/route_limit.h"
 #include "router/route_unbound.h"
 #include "router/selector_indexed.h"
@@ -269,9 +268,9 @@ static void visit(struct walk *w, struct exchange_record *x)
         }
     }
     if (w->found) return;
-    policy_update_alternates(w->topology);
-    if (!x->alternate.size) return; /* the default exchange leads nowhere as an alternate: so in RabbitMQ */
-    struct exchange_record *alternate = map_str_get(&x->vhost->exchanges, x->alternate);
+    struct slice name = policy_alternate_of(w->topology, x);
+    if (!name.size) return; /* the default exchange leads nowhere as an alternate: so in RabbitMQ */
+    struct exchange_record *alternate = map_str_get(&x->vhost->exchanges, name);
     if (alternate) visit_later(w, alternate);
 }
 

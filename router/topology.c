@@ -5,6 +5,8 @@
 #include "router/topology_internal.h"
 
 #include "base/check.h"
+#include "router/policy_index.h"
+#include "router/queue_changes.h"
 #include "router/skipped_ids.h"
 
 struct slice slice_keep(struct slice s)
@@ -77,9 +79,9 @@ struct topology *topology_create_with_spare(uint32_t group_count, uint32_t spare
     t->spare_count = spare_count;
     t->version = 1;
     t->group_queues = mem_zalloc((t->group_count + spare_count + 1) * sizeof *t->group_queues);
-    list_init(&t->owned);
     t->registry_version = t->policy_version = 1;
-    t->policies = policies_create();
+    t->policies = policy_index_create();
+    queue_changes_open(t);
     t->site = mem_zalloc(sizeof *t->site);
     t->members = members_create(t->group_count + spare_count);
     vhost_create_predeclared(t, slice_str("/"));
@@ -101,6 +103,7 @@ void topology_clear(struct topology *t)
         *all[i] = (struct ordered){0};
     }
     map_u64_close(&t->queues_by_id);
+    map_u64_close(&t->owned);
     map_str_close(&t->vhosts);
     t->serial = 0;
 }
@@ -108,7 +111,8 @@ void topology_clear(struct topology *t)
 void topology_destroy(struct topology *t)
 {
     topology_clear(t);
-    policies_destroy(t->policies);
+    policy_index_destroy(t->policies);
+    queue_changes_close(t);
     members_destroy(t->members);
     mem_free(t->site);
     mem_free(t->group_queues);
@@ -182,7 +186,6 @@ void topology_apply(struct topology *t, uint64_t index, const struct topology_co
                     struct topology_result *result)
 {
     uint64_t policies = t->policy_version;
-    if (c->type != TOPOLOGY_SET || index != t->index) t->policy_run.vhost = NULL;
     carry_out(t, c, true, result);
     if (!result->reply_code && t->policy_version != policies) t->policy_index = index;
     if (!result->reply_code) t->index = index;
@@ -291,12 +294,7 @@ bool topology_next_binding(const struct topology *t, uint64_t *cursor, struct bi
 
 const struct queue_record *topology_next_owned(const struct topology *t, uint64_t connection, uint64_t *cursor)
 {
-    const struct queue_record *best = NULL;
-    LIST_FOR(&t->owned, link)
-    {
-        const struct queue_record *q = &LIST_ITEM(link, struct queue_entry, owned_link)->base;
-        if (q->owner == connection && q->id >= *cursor && (!best || q->id < best->id)) best = q;
-    }
-    if (best) *cursor = best->id + 1;
-    return best;
+    const struct ordered *owned = map_u64_get(&t->owned, connection);
+    const struct queue_entry *q = owned ? ordered_next(owned, cursor) : NULL;
+    return q ? &q->base : NULL;
 }

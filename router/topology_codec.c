@@ -4,6 +4,8 @@
 #include "base/hash.h"
 #include "router/exchange_type.h"
 #include "router/handover.h"
+#include "router/queue_changes.h"
+#include "router/registry_changes.h"
 #include "router/site.h"
 
 enum { VERSION = 6, VERSION_WITH_SITE = 7, COST_RECORD = 400 /* ns, for the fiber */ };
@@ -241,15 +243,6 @@ static bool restore_all(struct topology *t, struct reader *r)
     return ok && !r->failed && !reader_left(r);
 }
 
-/* The head of this list is inside the topology, so a moved one needs new links. */
-static void link_owned(struct topology *t)
-{
-    struct queue_entry *q;
-    list_init(&t->owned);
-    for (uint64_t cursor = 0; (q = ordered_next(&t->queues, &cursor));)
-        if (q->base.exclusive) list_append(&t->owned, &q->owned_link);
-}
-
 int topology_restore(struct topology *t, struct slice bytes, struct err *err)
 {
     struct reader r = reader_of(bytes);
@@ -275,11 +268,11 @@ int topology_restore(struct topology *t, struct slice bytes, struct err *err)
         struct topology old = *t;
         *t = *fresh;
         *fresh = old;
-        link_owned(t);
-        link_owned(fresh);
         if (t->version <= old.version) t->version = old.version + 1;
         if (t->registry_version <= old.registry_version) t->registry_version = old.registry_version + 1;
-        t->policy_version = old.policy_version; /* decoded anew: records of the old contents are gone */
+        registry_changes_forget(t);
+        queue_changes_continue(t, &old);
+        t->policy_version = old.policy_version;
         policy_changed(t);
     }
     topology_destroy(fresh);

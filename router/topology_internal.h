@@ -5,6 +5,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "base/sorted_set.h"
 #include "router/footprint.h"
 #include "router/lives.h"
 #include "router/registry.h"
@@ -14,7 +15,9 @@ struct topic_index;
 struct choices;
 struct route;
 struct route_query;
-struct policies;
+struct policy_index;
+struct queue_changes;
+struct registry_changes;
 
 enum exchange_kind {
     EXCHANGE_DIRECT,
@@ -65,6 +68,7 @@ struct exchange_record {
     struct choices *choices;    /* kinds that choose one binding; else NULL */
     struct slice creator;       /* owned; see creator.h */
     struct slice alternate;     /* name, owned: the argument's or a policy's; data NULL: none */
+    uint64_t alternate_version; /* policy_version() of that; 0: it was never computed */
     uint64_t visited;           /* route.c: the walk that saw it last ... */
     bool windowed;              /* ... and whether a window lay on its way there */
     size_t binding_count;
@@ -76,7 +80,7 @@ struct queue_entry {
     uint64_t era;           /* lives.c: the last one that it was declared in */
     struct slice creator;   /* owned; see creator.h */
     struct list to;         /* binding_record.destination_link */
-    struct list owned_link; /* topology.owned, for exclusive ones */
+    uint64_t change_serial; /* queue_changes.c */
 };
 
 struct binding_record {
@@ -98,7 +102,12 @@ struct vhost {
     struct slice name;
     uint64_t serial;
     struct map_str exchanges, queues, bindings;
+    struct ordered exchange_order, queue_order, binding_order;
+    struct sorted_set queue_names; /* the names in the records of its queues */
     size_t reply_queues; /* among its queues */
+    uint32_t *spare_queues; /* for each spare group: how many of its queues there are no streams; NULL: none ever was */
+    size_t visited_queues;       /* queue_changes.c: by changes of policies ... */
+    uint64_t visited_since_read; /* ... since this read */
     struct footprint footprint;
 };
 
@@ -123,19 +132,16 @@ struct topology {
     struct ordered queues, exchanges, bindings, vhost_order;
     uint32_t *group_queues; /* per group: how many queues */
     size_t reply_queues;
-    struct list owned; /* exclusive queues */
+    struct map_u64 owned; /* by connection: its exclusive queues, as a struct ordered */
     struct footprint footprint;
     struct map_str user_footprints;
     struct registry_list registry[REGISTRY_KIND_COUNT];
     uint64_t registry_version, policy_version;
     uint64_t policy_index;     /* topology_policy_index() */
     uint64_t last_exchange_id; /* the highest ever given */
-    struct policies *policies; /* decoded; policy.c */
-    /* Not state: what custody_note_policy_set() has found out during the entry's present run of SET commands. */
-    struct policy_run {
-        const struct vhost *vhost; /* NULL: nothing */
-        bool is_marked;            /* Its groups are marked. Otherwise it has no dead-letter policy. */
-    } policy_run;
+    struct policy_index *policies;
+    struct queue_changes *queue_changes;
+    struct registry_changes *registry_changes; /* may be NULL */
     bool seeded;
     struct members *members;
     struct site *site;
@@ -186,6 +192,10 @@ bool registry_put(struct topology *t, const struct registry_item *what); /* copi
 bool registry_remove(struct topology *t, const struct registry_item *key);
 void registry_remove_where(struct topology *t, enum registry_kind kind,
                            bool (*goes)(const struct registry_item *item, struct slice name), struct slice name);
+/* Removes the vhost's items of this kind. */
+void registry_remove_in_vhost(struct topology *t, enum registry_kind kind, struct slice vhost);
+/* Removes the permissions and limits of a user who exists. */
+void registry_remove_of_user(struct topology *t, struct slice user);
 void registry_close(struct topology *t);
 void registry_encode(const struct topology *t, struct buf *b);
 bool registry_restore(struct topology *t, struct reader *r);
@@ -200,10 +210,10 @@ void registry_clear(struct topology *t, const struct topology_command *c, bool c
 void registry_seed(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);
 
 /* policy.c */
-struct policies *policies_create(void);
-void policies_destroy(struct policies *p);
-void policy_lay_over_exchange(struct topology *t, struct exchange_record *x);
-void policy_changed(struct topology *t); /* an item came, went, or has another value */
+/* Returns the name of the exchange's alternate, or an empty one. It is computed when a route needs it. */
+struct slice policy_alternate_of(struct topology *t, struct exchange_record *x);
+void policy_changed(struct topology *t);           /* The settings of any queue may have changed. */
+void policy_changed_for_noted(struct topology *t); /* Only those of exchanges, and of the queues noted in queue_changes.h. */
 
 /* exchange.c, queue_record.c, binding.c: make and remove records, whatever the rules say */
 struct exchange_record *exchange_create(struct topology *t, struct vhost *v, const struct exchange *what,
@@ -216,6 +226,7 @@ bool queue_is_of_mqtt_session(const struct topology *t, struct slice name);
 struct queue_entry *queue_create(struct topology *t, struct vhost *v, const struct queue_record *what,
                                  struct slice creator);
 void queue_remove(struct topology *t, struct queue_entry *q);
+void queue_set_group(struct topology *t, struct queue_entry *q, uint32_t group);
 struct binding_record *binding_find(struct vhost *v, struct slice source, struct slice destination, bool to_exchange,
                                     struct slice key, struct slice arguments);
 struct binding_record *binding_create(struct topology *t, struct exchange_record *source,

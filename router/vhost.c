@@ -47,19 +47,19 @@ void vhost_free(struct topology *t, struct vhost *v)
     map_str_close(&v->exchanges);
     map_str_close(&v->queues);
     map_str_close(&v->bindings);
+    mem_free(v->exchange_order.items);
+    mem_free(v->queue_order.items);
+    mem_free(v->binding_order.items);
+    mem_free(v->spare_queues);
     slice_drop(v->name);
     mem_free(v);
 }
 
 void vhost_remove(struct topology *t, struct vhost *v)
 {
-    uint64_t cursor = 0;
-    struct queue_entry *q;
-    struct exchange_record *x;
-    while ((q = ordered_next(&t->queues, &cursor)))
-        if (q->vhost == v) queue_remove(t, q);
-    for (cursor = 0; (x = ordered_next(&t->exchanges, &cursor));)
-        if (x->vhost == v) exchange_remove(t, x);
+    void *record;
+    for (uint64_t cursor = 0; (record = ordered_next(&v->queue_order, &cursor));) queue_remove(t, record);
+    for (uint64_t cursor = 0; (record = ordered_next(&v->exchange_order, &cursor));) exchange_remove(t, record);
     ordered_remove(&t->vhost_order, v->serial);
     vhost_free(t, v);
     t->version++;

@@ -9,6 +9,7 @@
 #include "node/access/auth/scram.h"
 #include "router/json.h"
 #include "router/pattern.h"
+#include "router/registry_changes.h"
 
 static const char *const permission_keys[AUTH_PERMISSION_COUNT] = {"configure", "write", "read"};
 static const char client_variable[] = "{client_id}";
@@ -278,13 +279,28 @@ static struct grants *compile(const struct auth *a, struct slice user, struct sl
     return g;
 }
 
-static struct grants *grants_of(struct auth *a, struct slice user, struct slice vhost)
+static struct buf key_of(struct slice user, struct slice vhost)
 {
     struct buf key = {0};
     buf_put_counted(&key, user);
     buf_put_slice(&key, vhost);
-    if (a->version != registry_version(a->topology) || a->grants.count >= AUTH_USERS_KEPT_MAX) forget(a);
-    a->version = registry_version(a->topology);
+    return key;
+}
+
+static void forget_changed(void *arg, enum registry_kind kind, struct slice vhost, struct slice user)
+{
+    struct auth *a = arg;
+    if (kind != REGISTRY_PERMISSION && kind != REGISTRY_TOPIC_PERMISSION) return;
+    struct buf key = key_of(user, vhost);
+    struct grants *g = map_str_remove(&a->grants, buf_slice(&key));
+    if (g) grants_free(g);
+    buf_close(&key);
+}
+
+static struct grants *grants_of(struct auth *a, struct slice user, struct slice vhost)
+{
+    struct buf key = key_of(user, vhost);
+    if (!registry_changes_follow(a->topology, &a->version, forget_changed, a) || a->grants.count >= AUTH_USERS_KEPT_MAX) forget(a);
     struct grants *g = map_str_get(&a->grants, buf_slice(&key));
     if (!g) {
         g = compile(a, user, vhost, buf_slice(&key));

@@ -2,7 +2,7 @@
  *
  * Thread:   its shard's; the topology is that shard's copy. Lifetime: auth_create() .. auth_destroy().
  * Rules and words are RabbitMQ's: an expression is searched in the name, the empty expression fits the empty name only,
- * and the default exchange is called amq.default. Compiled expressions are kept until registry_version() changes. */
+ * and the default exchange is called amq.default. Compiled expressions are kept until their permissions change. */
 #ifndef WARREN_NODE_AUTH_AUTH_H
 #define WARREN_NODE_AUTH_AUTH_H
 

@@ -173,6 +173,9 @@ struct wanted *wanted_open(uint32_t group_count);
 void wanted_close(struct wanted *w);
 void wanted_forget(struct wanted *w);                   /* what was found may be old when it counts again */
 void wanted_look(struct wanted *w, struct topology *t); /* often; takes a slice of the queues */
+/* Returns what the group's queues wanted together in the last complete round, or NULL if it had none. `has_usual` is set to
+ * whether one of them wanted the usual number of replicas. */
+const struct replica_wish *wanted_wish(const struct wanted *w, uint32_t group, bool *has_usual);
 /* Returns the planner's input without figures, which `w` owns, or NULL until all queues have been looked at. `usual` is
  * cluster.replicas. */
 struct placement_plan *wanted_plan(struct broker *b, struct wanted *w, const struct failed_nodes *failed, uint32_t usual);

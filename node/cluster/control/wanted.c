@@ -1,10 +1,11 @@
 /* How many replicas each group should have, and where: what its queues want (router/replicas.h), what operators said,
  * and the plan that follows from both. For the leader of the meta group; others do not look.
  *
- * The queues are looked at a slice at a time, again and again while the topology changes; what one round found counts
- * until the next one is complete. */
+ * The queues that have changed are looked at a slice at a time; what one round found counts until the next one is complete. */
 #include "node/cluster/control/control_internal.h"
+#include "base/hash.h"
 #include "node/cluster/control/preferred_leader.h"
+#include "router/queue_changes.h"
 #include "router/recreation.h"
 #include "router/replicas.h"
 
@@ -15,11 +16,26 @@ struct found {
     struct replica_wish wish; /* of all of them */
 };
 
+/* A wish cannot be taken out of a sum. So a group is summed up again if a queue has changed or left it, unless all its
+ * queues want the same. */
+struct tally {
+    struct found found;
+    struct replica_wish first;
+    bool is_mixed;                 /* Some queue wants something else than `first`. */
+    bool is_complete;              /* It has reached the last queue since it began. */
+    bool is_outdated;              /* It may include an earlier wish of a queue. */
+    uint64_t cursor, departures;   /* router/queue_changes.h */
+    uint64_t newest_id, tagged_id; /* The highest ID of a queue in the sum, and the lowest of one with a tag. */
+};
+
 struct wanted {
     uint32_t group_count;
-    uint64_t cursor, round_index, done_index; /* topology_index() when the round began; of the last complete one */
+    uint32_t group; /* that this round is at */
+    uint64_t members_digest;
+    uint64_t round_index, done_index; /* topology_index() when the round began; of the last complete one */
     bool looking, done;
-    struct found *seen, *counts; /* by group: in this round, in the last complete one */
+    struct tally *seen;   /* by group */
+    struct found *counts; /* by group: of the last complete round */
     struct placement_plan plan;
 };
 
@@ -44,16 +60,62 @@ void wanted_close(struct wanted *w)
 void wanted_forget(struct wanted *w)
 {
     w->looking = w->done = false;
+    w->members_digest = 0;
 }
 
 /* --- what queues want --- */
 
+/* Of what wishes depend on apart from queues and policies. It is never 0. */
+static uint64_t digest_of_members(const struct topology *t)
+{
+    uint64_t digest = topology_level(t);
+    for (uint8_t node = 1; node < NODES; node++) {
+        const struct member *m = topology_member(t, node);
+        if (member_counts(m)) digest = hash_bytes(m->name, strlen(m->name), digest + node);
+    }
+    return digest | 1;
+}
+
+static void restart_tally(struct wanted *w, const struct topology *t, uint32_t group)
+{
+    w->seen[group] = (struct tally){.departures = queue_changes_departures(t, group)};
+}
+
 static void begin_round(struct wanted *w, struct topology *t)
 {
+    uint64_t members_digest = digest_of_members(t);
+    for (uint32_t group = 0; group < w->group_count; group++) {
+        struct tally *tally = &w->seen[group];
+        uint64_t departures = queue_changes_departures(t, group), start = 0;
+        bool has_lost_wish = departures != tally->departures && (tally->is_mixed || !queue_changes_next(t, group, &start));
+        if (has_lost_wish || tally->is_outdated || members_digest != w->members_digest) restart_tally(w, t, group);
+        tally->departures = departures;
+    }
+    w->members_digest = members_digest;
     w->looking = true;
-    w->cursor = 0;
+    w->group = 0;
     w->round_index = topology_index(t);
-    memset(w->seen, 0, w->group_count * sizeof *w->seen);
+}
+
+/* Returns false if the tally has to begin again. */
+static bool add_queue(struct tally *tally, const struct topology *t, const struct queue_record *q)
+{
+    struct replica_wish wish, *sum = &tally->found.wish;
+    replica_wish_of_queue(t, q, &wish);
+    bool was_mixed = tally->is_mixed;
+    if (!tally->found.any) tally->first = wish;
+    tally->is_mixed |= wish.count != tally->first.count || wish.nodes != tally->first.nodes || strcmp(wish.tag, tally->first.tag) != 0;
+    /* The first other wish also ends it, because the queues that wanted `first` may have left. */
+    if (tally->is_mixed && tally->is_complete && (!was_mixed || q->id <= tally->newest_id)) return false;
+    if (q->id > tally->newest_id) tally->newest_id = q->id;
+    if (*wish.tag && (!tally->tagged_id || q->id < tally->tagged_id)) {
+        tally->tagged_id = q->id;
+        memcpy(sum->tag, wish.tag, sizeof sum->tag);
+    }
+    tally->found.any = true;
+    tally->found.usual |= wish.count == REPLICAS_USUAL;
+    replica_wish_add(sum, &wish);
+    return true;
 }
 
 bool wanted_is_current(const struct wanted *w, const struct topology *t)
@@ -63,22 +125,31 @@ bool wanted_is_current(const struct wanted *w, const struct topology *t)
 
 void wanted_look(struct wanted *w, struct topology *t)
 {
-    const struct queue_record *q = NULL;
-    struct replica_wish wish;
     if (wanted_is_current(w, t)) return;
     if (!w->looking) begin_round(w, t);
-    for (int i = 0; i < WANTED_SLICE && (q = topology_next_queue(t, &w->cursor)); i++) {
-        if (q->group >= w->group_count) continue;
-        replica_wish_of_queue(t, q, &wish);
-        w->seen[q->group].any = true;
-        w->seen[q->group].usual |= wish.count == REPLICAS_USUAL;
-        replica_wish_add(&w->seen[q->group].wish, &wish);
+    for (int budget = WANTED_SLICE; w->group < w->group_count;) {
+        struct tally *tally = &w->seen[w->group];
+        if (!budget) return;
+        const struct queue_record *q = queue_changes_next(t, w->group, &tally->cursor);
+        if (q) {
+            budget--;
+            if (!add_queue(tally, t, q)) restart_tally(w, t, w->group);
+            continue;
+        }
+        tally->is_outdated = tally->is_mixed && !tally->is_complete && topology_index(t) != w->round_index;
+        tally->is_complete = true;
+        w->group++;
     }
-    if (q) return;
-    memcpy(w->counts, w->seen, w->group_count * sizeof *w->seen);
+    for (uint32_t group = 0; group < w->group_count; group++) w->counts[group] = w->seen[group].found;
     w->looking = false;
     w->done = true;
     w->done_index = w->round_index;
+}
+
+const struct replica_wish *wanted_wish(const struct wanted *w, uint32_t group, bool *has_usual)
+{
+    *has_usual = w->counts[group].usual;
+    return w->counts[group].any ? &w->counts[group].wish : NULL;
 }
 
 /* --- what groups should have --- */
@@ -112,8 +183,10 @@ static void fill_want(struct wanted *w, const struct topology *t, uint32_t group
     const struct replica_wish *wish = topology_class(t, group), none = {0};
     *want = (struct group_want){
         .born = wish != NULL, .leader = order->leader, .with = order->with, .without = order->without};
-    bool fewer = wish && (w->counts[group].any ? !w->counts[group].usual : wish->count != REPLICAS_USUAL);
-    if (w->counts[group].any) wish = &w->counts[group].wish;
+    bool has_usual;
+    const struct replica_wish *of_queues = wanted_wish(w, group, &has_usual);
+    bool fewer = wish && (of_queues ? !has_usual : wish->count != REPLICAS_USUAL);
+    if (of_queues) wish = of_queues;
     else if (!wish || !group) wish = &none;
     uint32_t least = order->count ? order->count : fewer ? 1 : usual;
     want->count = (uint8_t)(wish->count > least ? wish->count : least);

@@ -14,6 +14,7 @@
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
+#include "router/vhost_objects.h"
 
 enum { HASH_SIZE = 6 };
 
@@ -111,28 +112,33 @@ static void consider(struct walk *w, const struct binding *b)
     buf_close(&properties);
 }
 
-/* Every queue is bound to the default exchange by its name. */
+/* Every queue is bound to the default exchange by its name. `q` may be NULL. */
+static void consider_implicit(struct walk *w, const struct queue_record *q)
+{
+    if (q && !topology_is_reply_queue(q->name))
+        consider(w, &(struct binding){.vhost = q->vhost, .source = slice_str(""), .destination = q->name, .routing_key = q->name});
+}
+
 static void list_implicit(struct shard *s, void *arg)
 {
     struct walk *w = arg;
     const struct queue_record *q = NULL;
     struct topology *t = broker_topology(shard_broker(s));
-    for (unsigned i = 0; i < HTTP_SLICE && (q = topology_next_queue(t, &w->cursor)); i++)
-        if (!topology_is_reply_queue(q->name))
-            consider(w,
-                     &(struct binding){
-                         .vhost = q->vhost, .source = slice_str(""), .destination = q->name, .routing_key = q->name});
+    if (w->filter.destination.data) consider_implicit(w, topology_queue(t, w->filter.vhost, w->filter.destination));
+    else
+        for (unsigned i = 0; i < HTTP_SLICE && (q = vhost_next_queue(t, w->filter.vhost, &w->cursor)); i++) consider_implicit(w, q);
     w->more = q != NULL;
 }
 
 static void list_explicit(struct shard *s, void *arg)
 {
     struct walk *w = arg;
-    struct binding b;
+    const struct filter *f = &w->filter;
+    struct binding b, near = {.vhost = f->vhost, .source = f->source, .destination = f->destination, .to_exchange = f->to_exchange};
     struct topology *t = broker_topology(shard_broker(s));
     unsigned i = 0;
     w->more = true;
-    while (i++ < HTTP_SLICE && (w->more = topology_next_binding(t, &w->cursor, &b))) consider(w, &b);
+    while (i++ < HTTP_SLICE && (w->more = vhost_next_binding(t, &near, &w->cursor, &b))) consider(w, &b);
 }
 
 static void walk_over(struct request *r, void (*slice)(struct shard *s, void *arg), struct walk *w, struct sink sink)

@@ -19,6 +19,7 @@
 #include "router/pattern.h"
 #include "router/pattern_prefixes.h"
 #include "router/policy.h"
+#include "router/vhost_objects.h"
 
 bool delegation_is_strict(const struct request *r)
 {
@@ -192,10 +193,10 @@ static void find_matches(struct shard *s, void *arg)
     struct matching *m = arg;
     const struct topology *t = broker_topology(shard_broker(s));
     for (unsigned i = 0; i < HTTP_SLICE && m->more; i++) {
-        const struct queue_record *q = m->kind == RESOURCE_QUEUE ? topology_next_queue(t, &m->cursor) : NULL;
-        const struct exchange *x = m->kind == RESOURCE_EXCHANGE ? topology_next_exchange(t, &m->cursor) : NULL;
+        const struct queue_record *q = m->kind == RESOURCE_QUEUE ? vhost_next_queue(t, m->vhost, &m->cursor) : NULL;
+        const struct exchange *x = m->kind == RESOURCE_EXCHANGE ? vhost_next_exchange(t, m->vhost, &m->cursor) : NULL;
         m->more = q || x;
-        if (!m->more || !slice_equal(q ? q->vhost : x->vhost, m->vhost)) continue;
+        if (!m->more) continue;
         struct slice name = q ? q->name : x->name;
         if (!name.size || topology_is_reply_queue(name) || !pattern_matches(m->pattern, name)) continue;
         if (q && m->wants_dead_letter_exchanges &&

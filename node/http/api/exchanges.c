@@ -14,6 +14,7 @@
 #include "node/http/stats/stats.h"
 #include "router/creator.h"
 #include "router/policy.h"
+#include "router/vhost_objects.h"
 
 struct walk {
     const struct listing *listing;
@@ -71,8 +72,7 @@ static void list_slice(struct shard *s, void *arg)
     struct walk *w = arg;
     struct topology *t = broker_topology(shard_broker(s));
     const struct exchange *x = NULL;
-    for (unsigned i = 0; i < HTTP_SLICE && (x = topology_next_exchange(t, &w->cursor)); i++) {
-        if (w->vhost.data && !slice_equal(w->vhost, x->vhost)) continue;
+    for (unsigned i = 0; i < HTTP_SLICE && (x = vhost_next_exchange(t, w->vhost, &w->cursor)); i++) {
         json_t *count = json_object_getn(w->counts, (const char *)x->vhost.data, x->vhost.size);
         if (count) json_integer_set(count, json_integer_value(count) + 1);
         else json_object_setn_new_nocheck(w->counts, (const char *)x->vhost.data, x->vhost.size, json_integer(1));

@@ -38,7 +38,10 @@ static void add_limits(void *arg, json_t *items)
 static void each_owner(struct http *h, enum registry_kind kind, struct slice owner, struct sink sink)
 {
     struct grouping g = {kind == REGISTRY_VHOST_LIMIT ? "vhost" : "user", owner, .next = sink};
-    items_each(h, (struct item_name){.kind = kind}, (struct sink){add_limits, &g});
+    struct item_name wanted = {.kind = kind};
+    if (kind == REGISTRY_VHOST_LIMIT) wanted.vhost = owner;
+    else wanted.name = owner;
+    items_each(h, wanted, (struct sink){add_limits, &g});
     if (g.last) sink.add(sink.self, json_pack("[o]", g.last));
 }
 

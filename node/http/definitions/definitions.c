@@ -16,6 +16,7 @@
 #include "node/http/state/site.h"
 #include "router/link_owner.h"
 #include "router/queue_defaults.h"
+#include "router/vhost_objects.h"
 
 static bool is_systems(struct slice name)
 {
@@ -48,18 +49,13 @@ struct walk {
     bool more;
 };
 
-static bool fits(const struct walk *w, struct slice vhost)
-{
-    return !w->vhost.data || slice_equal(w->vhost, vhost);
-}
-
 static void list_queues(struct shard *s, void *arg)
 {
     struct walk *w = arg;
     const struct queue_record *q = NULL;
     struct topology *t = broker_topology(shard_broker(s));
-    for (unsigned i = 0; i < HTTP_SLICE && (q = topology_next_queue(t, &w->cursor)); i++) {
-        if (q->exclusive || !fits(w, q->vhost)) continue;
+    for (unsigned i = 0; i < HTTP_SLICE && (q = vhost_next_queue(t, w->vhost, &w->cursor)); i++) {
+        if (q->exclusive) continue;
         json_t *o = json_object();
         json_put(o, "name", json_slice(q->name));
         json_put(o, "vhost", json_slice(q->vhost));
@@ -76,8 +72,8 @@ static void list_exchanges(struct shard *s, void *arg)
     struct walk *w = arg;
     const struct exchange *x = NULL;
     struct topology *t = broker_topology(shard_broker(s));
-    for (unsigned i = 0; i < HTTP_SLICE && (x = topology_next_exchange(t, &w->cursor)); i++) {
-        if (is_systems(x->name) || !fits(w, x->vhost)) continue;
+    for (unsigned i = 0; i < HTTP_SLICE && (x = vhost_next_exchange(t, w->vhost, &w->cursor)); i++) {
+        if (is_systems(x->name)) continue;
         json_array_append_new(w->array, exchange_declared(x));
     }
     w->more = x != NULL;
@@ -96,8 +92,8 @@ static void list_bindings(struct shard *s, void *arg)
     struct binding b;
     struct topology *t = broker_topology(shard_broker(s));
     w->more = true;
-    for (unsigned i = 0; i < HTTP_SLICE && (w->more = topology_next_binding(t, &w->cursor, &b)); i++) {
-        if (!fits(w, b.vhost) || !stays(t, &b)) continue;
+    for (unsigned i = 0; i < HTTP_SLICE && (w->more = vhost_next_binding(t, &(struct binding){.vhost = w->vhost}, &w->cursor, &b)); i++) {
+        if (!stays(t, &b)) continue;
         json_t *o = json_object();
         json_put(o, "source", json_slice(b.source));
         json_put(o, "vhost", json_slice(b.vhost));

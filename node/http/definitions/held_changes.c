@@ -5,6 +5,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/state/audit.h"
 #include "node/protocols/rules/object_budget.h"
+#include "router/vhost_objects.h"
 
 enum { UNBUDGETED_MAX = 1000 /* Changes that a policymaker may hold while memory is short. */ };
 
@@ -64,7 +65,6 @@ static bool names_held_queue(const struct held *c)
 static enum rule_result check_queue_limits(const struct principal *p, const struct held *c, struct refusal *refusal)
 {
     const struct topology *t = access_topology(p);
-    const struct queue_record *queue;
     uint64_t cluster_max = p->settings->cluster_queue_max;
     if (names_held_queue(c)) return RULE_DONE;
     if (cluster_max && topology_queue_count(t) + c->all->queue_count >= cluster_max)
@@ -73,9 +73,7 @@ static enum rule_result check_queue_limits(const struct principal *p, const stru
                            (unsigned long long)cluster_max);
     int64_t limit = registry_limit(t, REGISTRY_VHOST_LIMIT, c->vhost, slice_str("max-queues"), (struct slice){0});
     if (limit < 0) return RULE_DONE;
-    int64_t count = (int64_t)json_object_size(member_of(c->all->queues, c->vhost));
-    for (uint64_t cursor = 0; (queue = topology_next_queue(t, &cursor));)
-        count += slice_equal(queue->vhost, c->vhost) && !topology_is_reply_queue(queue->name);
+    int64_t count = (int64_t)(json_object_size(member_of(c->all->queues, c->vhost)) + vhost_queue_count(t, c->vhost));
     if (count < limit) return RULE_DONE;
     return rule_refuse(refusal, REFUSED_PRECONDITION,
                        "cannot declare queue '%.*s': queue limit in vhost '%.*s' (%lld) is reached", SLICE_ARG(c->name),

@@ -8,13 +8,20 @@
 #include "node/http/state/shards.h"
 #include "router/json.h"
 #include "router/queue_arguments.h"
+#include "router/vhost_objects.h"
 
 void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *value)
 {
-    for (size_t i = 0; i < b->count; i++) {
-        struct item_update *u = &b->updates[i];
-        if (u->name.kind != name.kind || !slice_equal(u->name.vhost, name.vhost)) continue;
-        if (!slice_equal(u->name.name, name.name)) continue;
+    struct buf key = {0};
+    buf_put_u8(&key, (uint8_t)name.kind);
+    buf_put_counted(&key, name.vhost);
+    buf_put_slice(&key, name.name);
+    if (!b->positions) b->positions = json_object();
+    const json_t *position = json_object_getn(b->positions, (const char *)key.data, key.size);
+    if (!position) json_object_setn_new_nocheck(b->positions, (const char *)key.data, key.size, json_integer((json_int_t)b->count));
+    buf_close(&key);
+    if (position) {
+        struct item_update *u = &b->updates[json_integer_value(position)];
         json_decref(u->value);
         u->value = value;
         return;
@@ -40,18 +47,12 @@ static void search_queues(struct shard *s, void *arg)
     struct queue_search *search = arg;
     struct topology *t = broker_topology(shard_broker(s));
     const struct queue_record *queue;
-    for (uint64_t cursor = 0; !search->found && (queue = topology_next_queue(t, &cursor));)
-        search->found = slice_equal(queue->vhost, search->vhost) &&
-                        (!search->needs_dead_letter_argument || has_dead_letter_argument(queue));
+    for (uint64_t cursor = 0; !search->found && (queue = vhost_next_queue(t, search->vhost, &cursor));)
+        search->found = !search->needs_dead_letter_argument || has_dead_letter_argument(queue);
 }
 
-/* Checks the new and the existing policies of the vhost. */
-static bool policies_name_destination(const struct policy_batch *b, struct http *h, struct slice vhost)
+static bool stored_policies_name_destination(struct http *h, struct slice vhost)
 {
-    for (size_t i = 0; i < b->count; i++)
-        if (slice_equal(b->updates[i].name.vhost, vhost) &&
-            destinations_are_named_by(json_object_get(b->updates[i].value, "definition")))
-            return true;
     json_t *existing = items_shown(h, REGISTRY_POLICY, vhost);
     bool found = false;
     for (size_t i = 0; i < json_array_size(existing) && !found; i++)
@@ -63,12 +64,19 @@ static bool policies_name_destination(const struct policy_batch *b, struct http 
 bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h)
 {
     struct queue_search search = {0};
-    for (size_t i = 0; i < b->count && !search.found; i++) {
-        if (slice_equal(b->updates[i].name.vhost, search.vhost)) continue;
-        search.vhost = b->updates[i].name.vhost;
-        search.needs_dead_letter_argument = !policies_name_destination(b, h, search.vhost);
+    json_t *vhosts = json_object(); /* whether a new policy names a destination */
+    for (const struct item_update *u = b->updates; b->count && u < b->updates + b->count; u++) {
+        const char *vhost = (const char *)u->name.vhost.data;
+        if (!u->name.vhost.size || json_is_true(json_object_getn(vhosts, vhost, u->name.vhost.size))) continue;
+        bool names = destinations_are_named_by(json_object_get(u->value, "definition"));
+        json_object_setn_new_nocheck(vhosts, vhost, u->name.vhost.size, json_boolean(names));
+    }
+    for (void *at = json_object_iter(vhosts); at && !search.found; at = json_object_iter_next(vhosts, at)) {
+        search.vhost = slice_of(json_object_iter_key(at), json_object_iter_key_len(at));
+        search.needs_dead_letter_argument = !json_is_true(json_object_iter_value(at)) && !stored_policies_name_destination(h, search.vhost);
         shard_call_any(node_shard(h->params.node, 0), search_queues, &search);
     }
+    json_decref(vhosts);
     return search.found;
 }
 
@@ -243,6 +251,7 @@ void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_c
         result(arg, label_of(u), u->name.name, u->why.code ? &u->why : NULL);
     }
     mem_free(b->updates);
+    json_decref(b->positions);
     json_decref(b->refused_in);
     *b = (struct policy_batch){0};
 }
@@ -257,6 +266,7 @@ void policy_batch_close(struct policy_batch *b)
 {
     for (size_t i = 0; i < b->count; i++) json_decref(b->updates[i].value);
     mem_free(b->updates);
+    json_decref(b->positions);
     json_decref(b->refused_in);
     *b = (struct policy_batch){0};
 }

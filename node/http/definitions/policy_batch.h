@@ -12,6 +12,7 @@
 struct policy_batch {
     struct item_update *updates;
     size_t count, capacity;
+    json_t *positions;  /* in `updates`, by kind, vhost and name; they are valid until another function is called */
     json_t *refused_in; /* The keys are the vhosts in which a policy was refused; NULL: there is none. */
 };
 

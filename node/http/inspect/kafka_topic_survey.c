@@ -10,6 +10,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/queue_facts.h"
 #include "router/kafka_topic.h"
+#include "router/vhost_objects.h"
 
 enum { SMALL_PARTITIONS_MAX = 2000 /* A request needs no permit for so many. */, STREAMS_PER_QUESTION = 10000 };
 
@@ -29,10 +30,10 @@ static void copy_partitions(struct shard *s, void *arg)
     struct slice vhost = w->request->captures[0], wanted = w->request->captures[1], topic;
     int32_t number;
     for (unsigned i = 0; i < HTTP_SLICE; i++) {
-        const struct queue_record *q = topology_next_queue(t, &w->cursor);
+        const struct queue_record *q = vhost_next_queue(t, vhost, &w->cursor);
         w->has_more = q != NULL;
         if (!q) return;
-        if (!q->is_log || (vhost.data && !slice_equal(vhost, q->vhost))) continue;
+        if (!q->is_log) continue;
         if (!kafka_topic_of_stream(t, q, &topic, &number) || !kafka_topic_name_is_valid(topic)) continue;
         if (wanted.data && !slice_equal(wanted, topic)) continue;
         buf_put_counted(&w->found, q->vhost);

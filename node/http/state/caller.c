@@ -22,6 +22,7 @@
 #include "node/system/logger/logger.h"
 #include "replication/sys/socket.h"
 #include "router/migration_vhost.h"
+#include "router/user_vhosts.h"
 
 static const struct sockaddr *address_of(const struct request *r)
 {
@@ -184,16 +185,21 @@ bool caller_monitors(const struct request *r)
     return caller_has(r, TAG_MONITORING);
 }
 
+static void add_vhost(void *vhosts, struct slice vhost)
+{
+    json_object_setn_new_nocheck(vhosts, (const char *)vhost.data, vhost.size, json_true());
+}
+
+static void find_vhosts(struct shard *s, void *arg)
+{
+    struct request *r = arg;
+    registry_visit_user_vhosts(broker_topology(shard_broker(s)), slice_str(r->caller.user), add_vhost, r->caller.vhosts);
+}
+
 static void learn_vhosts(struct request *r)
 {
-    json_t *permissions =
-        items_matching(r->http, (struct item_name){.kind = REGISTRY_PERMISSION, .name = slice_str(r->caller.user)});
     r->caller.vhosts = json_object();
-    for (size_t i = 0; i < json_array_size(permissions); i++) {
-        const json_t *item = json_array_get(permissions, i);
-        json_put(r->caller.vhosts, json_string_value(json_object_get(item, "vhost")), json_true());
-    }
-    json_decref(permissions);
+    shard_call_any(node_shard(r->http->params.node, 0), find_vhosts, r);
 }
 
 /* An external auth backend is asked once for each vhost that the request meets. */

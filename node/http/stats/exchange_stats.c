@@ -5,6 +5,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/state/shards.h"
 #include "router/route.h"
+#include "router/vhost_objects.h"
 
 enum { KEY_SIZE = 16 + (2 * TOPOLOGY_NAME_MAX) };
 
@@ -72,21 +73,27 @@ struct delayed_walk {
     bool has_more;
 };
 
+static void add_delayed(struct shard *s, const struct delayed_walk *w, const struct exchange *x)
+{
+    struct broker *b = shard_broker(s);
+    if (!x || !is_wanted(w->query, x->vhost, x->name)) return;
+    uint32_t group = topology_home_group(broker_topology(b), x->vhost, x->name);
+    const struct queue_machine *queues = broker_queues(b, group);
+    if (!queues || broker_leader(b, group) != shard_settings(s)->node) return;
+    uint64_t messages = queue_machine_postponed_by(queues, x->vhost, x->name);
+    if (!messages && !slice_is(x->type, "x-delayed-message")) return;
+    stat_row_put(sink_of_array(w->rows), x->vhost, x->name, json_pack("{s:o}", delayed_key, json_number(messages)));
+}
+
 static void find_delayed(struct shard *s, void *arg)
 {
     struct delayed_walk *w = arg;
-    struct broker *b = shard_broker(s);
-    const struct topology *t = broker_topology(b);
+    const struct topology *t = broker_topology(shard_broker(s));
+    struct slice vhost = w->query->scope.vhost, name = w->query->scope.name;
     const struct exchange *x = NULL;
-    for (unsigned i = 0; i < HTTP_SLICE && (x = topology_next_exchange(t, &w->cursor)); i++) {
-        if (!is_wanted(w->query, x->vhost, x->name)) continue;
-        uint32_t group = topology_home_group(t, x->vhost, x->name);
-        const struct queue_machine *queues = broker_queues(b, group);
-        if (!queues || broker_leader(b, group) != shard_settings(s)->node) continue;
-        uint64_t messages = queue_machine_postponed_by(queues, x->vhost, x->name);
-        if (!messages && !slice_is(x->type, "x-delayed-message")) continue;
-        stat_row_put(sink_of_array(w->rows), x->vhost, x->name, json_pack("{s:o}", delayed_key, json_number(messages)));
-    }
+    if (vhost.data && name.data) add_delayed(s, w, topology_exchange(t, vhost, name));
+    else
+        for (unsigned i = 0; i < HTTP_SLICE && (x = vhost_next_exchange(t, vhost, &w->cursor)); i++) add_delayed(s, w, x);
     w->has_more = x != NULL;
 }
 

@@ -7,6 +7,7 @@
 #include "node/protocols/rules/arguments.h"
 #include "node/protocols/rules/declare_internal.h"
 #include "router/kafka_topic.h"
+#include "router/vhost_objects.h"
 
 static int compare_partitions(const void *left, const void *right)
 {
@@ -33,10 +34,10 @@ static int64_t order_of(const struct binding *b)
 
 size_t super_stream_partitions(const struct principal *p, struct slice name, struct partition **partitions)
 {
-    struct binding b;
+    struct binding b, near = {.vhost = access_vhost(p), .source = name};
     size_t count = 0, capacity = 0;
     *partitions = NULL;
-    for (uint64_t cursor = 0; topology_next_binding(access_topology(p), &cursor, &b);) {
+    for (uint64_t cursor = 0; vhost_next_binding(access_topology(p), &near, &cursor, &b);) {
         if (b.to_exchange || !slice_equal(b.source, name) || !slice_equal(b.vhost, access_vhost(p))) continue;
         if (!is_stream(p, b.destination)) continue;
         struct partition partition = {.stream = b.destination, .binding_key = b.routing_key, .order = order_of(&b)};

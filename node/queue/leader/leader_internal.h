@@ -101,7 +101,9 @@ struct host {
     bool has_reported_lost_queue;
     bool configure_wanted;
     uint64_t settings_version;        /* policy_version() that queues are looked at with; 0: not yet */
-    uint64_t settings_cursor;         /* of that walk; UINT64_MAX: done */
+    uint64_t settings_cursor;         /* of the walk over the changed queues (router/queue_changes.h) */
+    uint64_t settings_settled_cursor; /* The second walk has passed the queues before this one. */
+    bool settings_walking;
     bool settings_unsent;             /* some of it is in `system` */
     uint64_t settings_again_ms;       /* when to walk once more; 0: it was done */
     struct map_u64 settings_proposed; /* queues whose settings were proposed since the last such walk */

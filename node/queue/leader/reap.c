@@ -5,6 +5,7 @@
 #include "node/queue/leader/leader_internal.h"
 #include "router/cluster_settings.h"
 #include "router/members.h"
+#include "router/queue_changes.h"
 #include "router/skipped_ids.h"
 
 struct chunk_writer *host_system_writer(struct host *h)
@@ -140,8 +141,8 @@ void reap_configure_missing(struct host *h)
     uint64_t cursor = 0;
     const struct queue_record *record;
     struct queue_stat stat;
-    while ((record = topology_next_queue(t, &cursor))) {
-        if (record->group != h->id || queue_machine_stat(h->queues, record->id, &stat)) continue;
+    while ((record = queue_changes_next(t, h->id, &cursor))) {
+        if (queue_machine_stat(h->queues, record->id, &stat)) continue;
         struct command_configure configure;
         if (queue_record_configure(t, record, &configure)) command_configure_encode(host_system_writer(h), &configure);
     }

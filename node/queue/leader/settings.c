@@ -10,11 +10,12 @@
 #include "router/lives.h"
 #include "router/members.h"
 #include "router/policy.h"
+#include "router/queue_changes.h"
 #include "router/recreation.h"
 #include "router/skipped_ids.h"
 
 enum {
-    SETTINGS_SLICE = 1024,   /* queues of the topology that a group looks at in one go */
+    SETTINGS_SLICE = 1024,   /* changed queues that a group looks at in one go */
     META_LOST_MS = 300,      /* longer than the failover after a crash */
     SETTINGS_AGAIN_MS = 3000 /* longer than a change waits for nodes (BROKER_TOPOLOGY_WAIT_MS) */
 };
@@ -32,7 +33,7 @@ static bool topology_is_behind(const struct host *h)
 
 static bool walk_is_due(const struct host *h)
 {
-    return h->settings_version != policy_version(h->broker->params.topology) || h->settings_cursor != UINT64_MAX;
+    return h->settings_version != policy_version(h->broker->params.topology) || h->settings_walking;
 }
 
 bool settings_are_current(const struct host *h)
@@ -45,7 +46,7 @@ bool settings_are_confirmed(const struct host *h)
     return !topology_is_behind(h) && !(h->resume_wanted && machine_is_accounting(h->queues));
 }
 
-/* --- the walk over all queues --- */
+/* --- the walk over the queues that a change concerns --- */
 
 static bool same(const struct queue_settings *a, const struct queue_settings *b)
 {
@@ -75,7 +76,6 @@ static void report_withheld_policies(struct host *h, const struct queue_record *
 
 static void look_at(struct host *h, const struct queue_record *record)
 {
-    if (record->group != h->id) return;
     if (record->is_log && h->settings_again_ms) report_withheld_policies(h, record);
     const struct queue_settings *current = queue_machine_settings(h->queues, record->id); /* NULL: it is being made */
     struct command_configure configure;
@@ -87,10 +87,13 @@ static void look_at(struct host *h, const struct queue_record *record)
     h->settings_unsent = true;
 }
 
+/* A first walk continues where the last one has ended. The second repeats all since the last second one. */
 static void begin_walk(struct host *h, uint64_t again_ms)
 {
+    if (!h->settings_version) h->settings_cursor = h->settings_settled_cursor = 0;
+    if (!again_ms) h->settings_cursor = h->settings_settled_cursor;
     h->settings_version = policy_version(h->broker->params.topology);
-    h->settings_cursor = 0;
+    h->settings_walking = true;
     h->settings_again_ms = again_ms;
     h->sync_wanted |= again_ms != 0;
 }
@@ -166,9 +169,13 @@ void settings_turn(struct host *h)
     } else if (second_walk_is_due(h)) {
         begin_walk(h, 0);
     }
-    for (int i = 0; i < SETTINGS_SLICE && h->settings_cursor != UINT64_MAX; i++)
-        if ((record = topology_next_queue(t, &h->settings_cursor))) look_at(h, record);
+    for (int i = 0; i < SETTINGS_SLICE && h->settings_walking; i++) {
+        record = queue_changes_next(t, h->id, &h->settings_cursor);
+        h->settings_walking = record != NULL;
+        if (record) look_at(h, record);
+    }
     if (walk_is_due(h)) return;
+    if (!h->settings_again_ms) h->settings_settled_cursor = h->settings_cursor;
     if (!h->settings_again_ms) map_u64_close(&h->settings_proposed);
     bool resume = may_resume(h);
     if (resume || h->sync_wanted) settings_sync(h, resume);

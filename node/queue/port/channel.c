@@ -143,6 +143,7 @@ static void backend_entered(void *self, struct slice user, struct slice vhost)
     struct broker_connection *c = self;
     buf_set(&c->user, user);
     buf_set(&c->vhost, vhost);
+    connection_index_update(c);
     count_for_user(c, BACKEND_CONNECTIONS_OF_USER, 1);
     census_add(c->broker, BACKEND_CONNECTIONS_OF_VHOST, vhost, 1);
     count_here(c, BACKEND_CONNECTIONS_OF_NODE, 1);
@@ -774,6 +775,7 @@ static struct broker_connection *open_connection(struct broker *b, uint32_t seri
     list_init(&c->partings);
     list_init(&c->watcher_link);
     list_append(&b->ports->connections, &c->link);
+    connection_index_update(c);
     backend_fill(&c->backend, c);
     return c;
 }
@@ -838,6 +840,7 @@ void broker_connection_close(struct broker_connection *c)
     link_receipts_destroy(c->receipts);
     list_remove(&c->link);
     list_remove(&c->watcher_link);
+    connection_index_remove(c);
     mem_free(c);
 }
 

@@ -8,6 +8,7 @@
 #include "node/access/auth/sources.h"
 #include "node/queue/machine/team.h"
 #include "node/queue/port/commit.h"
+#include "node/queue/port/connection_index.h"
 #include "node/queue/port/connections.h"
 #include "node/queue/port/events.h"
 #include "node/queue/port/fanout.h"
@@ -209,6 +210,7 @@ struct broker_connection {
     struct list channels;
     struct list partings;
     struct list link; /* ports.connections */
+    struct connection_entry index_entries[CONNECTION_KEYS];
 };
 
 /* parting.c: who waits for the end of a channel */
@@ -469,7 +471,7 @@ struct ports {
     struct auth_outside *outside;
     struct list outside_waiting; /* channels */
     uint64_t outside_last;
-    uint64_t registry_seen; /* registry_version() that connections were looked at with */
+    struct connection_index connection_index;
     bool has_outdated;      /* ports_close_outdated() is due */
     bool orphans_wanted;    /* queues went, or a leader did: orphans_tick() */
     /* Changes wait for the nodes that are in touch with the meta leader. What changed before this node was (it

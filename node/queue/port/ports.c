@@ -195,25 +195,11 @@ void broker_take_epoch(struct broker *b, uint32_t epoch)
     closing_ports_free_outlived(b);
 }
 
-/* Connections of users and vhosts that are gone end. */
-static void look_at_connections(struct broker *b)
-{
-    uint64_t version = registry_version(b->params.topology);
-    if (version == b->ports->registry_seen) return;
-    b->ports->registry_seen = version;
-    LIST_FOR_SAFE(&b->ports->connections, link) {
-        struct broker_connection *c = LIST_ITEM(link, struct broker_connection, link);
-        if (!c->session) continue;
-        session_registry_changed(c->session, b->now_ms);
-        if (c->touched) c->touched(c->touched_arg);
-    }
-}
-
 void ports_topology_changed(struct broker *b, bool deletes)
 {
     redirect_topology_changed(b);
     questions_look_at_topology(b);
-    look_at_connections(b);
+    connection_index_follow_registry(b);
     events_topology_changed(b);
     b->ports->orphans_wanted |= deletes;
     b->ports->readers_look |= deletes;

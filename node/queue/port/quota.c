@@ -3,6 +3,7 @@
 #include "node/queue/machine/usage.h"
 #include "node/queue/port/port_internal.h"
 #include "router/policy.h"
+#include "router/registry_changes.h"
 #include "router/vhost_quota.h"
 
 enum {
@@ -56,7 +57,6 @@ static struct quotas *open_quotas(struct broker *b)
     struct quotas *q = b->ports->quotas = mem_zalloc(sizeof *q);
     list_init(&q->vhosts);
     q->reports = mem_zalloc(b->params.group_count * sizeof *q->reports);
-    q->registry_version = UINT64_MAX;
     q->shard_count = b->params.shard_count;
     return q;
 }
@@ -241,22 +241,34 @@ static struct vhost_usage *add_vhost(const struct broker *b, struct quotas *q, s
 }
 
 /* A vhost whose quota is cleared keeps its `reached_ms`, which protects its half messages. */
+static void follow_limit(struct broker *b, struct vhost_usage *v)
+{
+    const struct topology *t = b->params.topology;
+    struct quotas *q = b->ports->quotas;
+    q->has_news = true;
+    q->limited_count -= v->usage.limit_bytes >= 0;
+    v->usage.limit_bytes = vhost_quota(t, buf_slice(&v->name));
+    q->limited_count += v->usage.limit_bytes >= 0;
+    if (!topology_has_vhost(t, buf_slice(&v->name))) remove_vhost(q, v);
+}
+
+static void follow_change(void *arg, enum registry_kind kind, struct slice vhost, struct slice name)
+{
+    struct broker *b = arg;
+    struct vhost_usage *v = kind == REGISTRY_VHOST ? find_vhost(b, name) : NULL;
+    if (kind == REGISTRY_VHOST_LIMIT && slice_is(name, VHOST_QUOTA_LIMIT)) v = add_vhost(b, b->ports->quotas, vhost);
+    if (v) follow_limit(b, v);
+}
+
 static void follow_limits(struct broker *b, struct quotas *q)
 {
     const struct topology *t = b->params.topology;
     const struct registry_item *item;
     bool had_limits = q->limited_count; /* Otherwise a report may have overtaken the first limit. */
-    q->registry_version = registry_version(t);
-    q->has_news = true;
-    for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_VHOST_LIMIT, &cursor));)
-        if (slice_is(item->name, VHOST_QUOTA_LIMIT)) add_vhost(b, q, item->vhost);
-    q->limited_count = 0;
-    LIST_FOR_SAFE(&q->vhosts, link) {
-        struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
-        struct slice name = buf_slice(&v->name), none = {0};
-        v->usage.limit_bytes = vhost_quota(t, name);
-        q->limited_count += v->usage.limit_bytes >= 0;
-        if (!registry_find(t, REGISTRY_VHOST, none, name, none)) remove_vhost(q, v);
+    if (!registry_changes_follow(t, &q->registry_version, follow_change, b)) {
+        for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_VHOST_LIMIT, &cursor));)
+            if (slice_is(item->name, VHOST_QUOTA_LIMIT)) add_vhost(b, q, item->vhost);
+        LIST_FOR_SAFE(&q->vhosts, link) follow_limit(b, LIST_ITEM(link, struct vhost_usage, link));
     }
     for (uint32_t group = 1; had_limits && !q->limited_count && group < b->params.group_count; group++)
         buf_clear(&q->reports[group].bytes);

@@ -15,9 +15,10 @@ static uint64_t add_vhost(uint64_t digest, const struct topology *t, struct slic
 {
     const struct registry_item *item;
     digest = add_item(digest, registry_find(t, REGISTRY_PERMISSION, vhost, owner, (struct slice){0}));
-    for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_TOPIC_PERMISSION, &cursor));)
-        if (slice_equal(item->vhost, vhost) && slice_equal(item->name, owner))
-            digest = add_item(hash_bytes(item->detail.data, item->detail.size, digest), item);
+    uint64_t cursor = registry_seek(t, REGISTRY_TOPIC_PERMISSION, vhost, owner);
+    while ((item = registry_next(t, REGISTRY_TOPIC_PERMISSION, &cursor)) && slice_equal(item->vhost, vhost) &&
+           slice_equal(item->name, owner))
+        digest = add_item(hash_bytes(item->detail.data, item->detail.size, digest), item);
     return digest;
 }
 

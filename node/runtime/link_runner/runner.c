@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "base/log_format.h"
+#include "base/map.h"
 #include "base/mem.h"
 #include "base/memory_budget.h"
 #include "base/moments.h"
@@ -71,8 +72,11 @@ static void on_note(void *self, const struct worker *w, bool bad, const char *st
     report_state(r, item, state, reason);
 }
 
-static struct worker *find_worker(const struct runner *r, const struct plan_item *item)
+/* `by_hash` has a worker for each plan_item_hash() that occurs. */
+static struct worker *find_worker(const struct runner *r, const struct map_u64 *by_hash, const struct plan_item *item)
 {
+    struct worker *likely = map_u64_get(by_hash, plan_item_hash(item));
+    if (!likely || worker_is(likely, item)) return likely;
     for (size_t i = 0; i < r->worker_count; i++)
         if (worker_is(r->workers[i], item)) return r->workers[i];
     return NULL;
@@ -166,17 +170,29 @@ static bool is_paused(const struct plan_item *item)
 /* What this node should run of a plan, and does not: started when it has settled. */
 static void start_missing(struct runner *r, const struct plan *p, uint64_t nodes, uint64_t now_ms)
 {
-    for (size_t i = 0; i < p->count; i++) {
+    struct map_u64 by_hash = {0};
+    for (size_t i = 0, known = 0; i < p->count; i++) {
         const struct plan_item *item = &p->items[i];
-        if (!runner_is_owner(r, item, nodes) || find_worker(r, item) || is_paused(item)) continue;
+        for (; known < r->worker_count; known++) map_u64_set(&by_hash, plan_item_hash(worker_item(r->workers[known])), r->workers[known]);
+        if (!runner_is_owner(r, item, nodes) || find_worker(r, &by_hash, item) || is_paused(item)) continue;
         if (runner_has_settled(r, item, now_ms)) start_worker(r, item);
     }
+    map_u64_close(&by_hash);
+}
+
+/* Keeps the first item for each plan_item_hash(). */
+static void index_plan(struct map_u64 *by_hash, const struct plan *p)
+{
+    for (size_t i = 0; i < p->count; i++)
+        if (!map_u64_get(by_hash, plan_item_hash(&p->items[i]))) map_u64_set(by_hash, plan_item_hash(&p->items[i]), &p->items[i]);
 }
 
 /* Returns the worker's item in the plan, or NULL if that has changed or is gone. */
-static const struct plan_item *find_item(const struct runner *r, const struct worker *w)
+static const struct plan_item *find_item(const struct runner *r, const struct map_u64 *by_hash, const struct worker *w)
 {
     const struct plan *const plans[] = {&r->fixed, &r->dynamic};
+    const struct plan_item *likely = map_u64_get(by_hash, plan_item_hash(worker_item(w)));
+    if (!likely || worker_is_unchanged(w, likely)) return likely;
     for (size_t p = 0; p < 2; p++)
         for (size_t i = 0; i < plans[p]->count; i++)
             if (worker_is_unchanged(w, &plans[p]->items[i])) return &plans[p]->items[i];
@@ -187,9 +203,12 @@ static const struct plan_item *find_item(const struct runner *r, const struct wo
 static void stop_others(struct runner *r, uint64_t nodes)
 {
     size_t kept = 0;
+    struct map_u64 by_hash = {0};
+    index_plan(&by_hash, &r->fixed);
+    index_plan(&by_hash, &r->dynamic);
     for (size_t i = 0; i < r->worker_count; i++) {
         struct worker *w = r->workers[i];
-        const struct plan_item *item = find_item(r, w);
+        const struct plan_item *item = find_item(r, &by_hash, w);
         bool moves = !runner_is_owner(r, item ? item : worker_item(w), nodes);
         bool stays = item && !moves && !is_paused(item) && !worker_is_draining(w);
         if (stays || !worker_drain(w, moves ? WORKER_DRAIN_MS : BRIDGE_DRAIN_MS)) {
@@ -203,6 +222,7 @@ static void stop_others(struct runner *r, uint64_t nodes)
         worker_close(w);
     }
     r->worker_count = kept;
+    map_u64_close(&by_hash);
 }
 
 /* A shovel whose delete-after came true takes its parameter with it. */

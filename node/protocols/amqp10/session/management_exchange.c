@@ -6,6 +6,7 @@
 #include "base/split.h"
 #include "node/formats/amqp10/table.h"
 #include "node/protocols/amqp10/session/management.h"
+#include "router/vhost_objects.h"
 
 enum { HASH_TEXT_SIZE = 17 };
 
@@ -112,7 +113,9 @@ static enum rule_result check_selection(struct principal *p, const struct select
 
 static bool next_selected(const struct principal *p, const struct binding *wanted, uint64_t *cursor, struct binding *b)
 {
-    while (topology_next_binding(access_topology(p), cursor, b))
+    struct binding near = *wanted;
+    near.vhost = access_vhost(p);
+    while (vhost_next_binding(access_topology(p), &near, cursor, b))
         if (slice_equal(b->destination, wanted->destination) && slice_equal(b->source, wanted->source) &&
             slice_equal(b->routing_key, wanted->routing_key) && b->to_exchange == wanted->to_exchange &&
             slice_equal(b->vhost, access_vhost(p)))

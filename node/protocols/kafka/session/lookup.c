@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "node/protocols/kafka/session/admin.h"
+#include "router/vhost_objects.h"
 
 struct slice kafka_partition_name(struct slice topic, uint32_t partition, char space[KAFKA_STREAM_NAME_SIZE])
 {
@@ -15,7 +16,7 @@ bool kafka_next_topic(const struct kafka_session *s, uint64_t *cursor, struct sl
 {
     const struct topology *t = access_topology(&s->principal);
     int32_t partition;
-    for (const struct queue_record *queue; (queue = topology_next_queue(t, cursor));) {
+    for (const struct queue_record *queue; (queue = vhost_next_queue(t, access_vhost(&s->principal), cursor));) {
         if (!queue->is_log || !slice_equal(queue->vhost, access_vhost(&s->principal))) continue;
         if (kafka_topic_of_stream(t, queue, name, &partition) && !partition && kafka_topic_name_is_valid(*name))
             return true;

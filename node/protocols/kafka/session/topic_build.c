@@ -10,6 +10,7 @@
 #include "node/protocols/kafka/session/admin.h"
 #include "node/protocols/rules/super_stream.h"
 #include "router/members.h"
+#include "router/vhost_objects.h"
 
 #define AGE_ARGUMENT "x-max-age"
 #define SIZE_ARGUMENT "x-max-length-bytes"
@@ -51,7 +52,6 @@ const struct queue_record *kafka_job_own_stream(const struct kafka_session *s, c
 static enum rule_result check_limits(struct kafka_session *s, struct kafka_job *job)
 {
     const struct topology *t = access_topology(&s->principal);
-    const struct queue_record *queue;
     struct slice vhost = access_vhost(&s->principal);
     uint64_t needed = 0, cluster_max = s->principal.settings->cluster_queue_max;
     int64_t vhost_max = registry_limit(t, REGISTRY_VHOST_LIMIT, vhost, slice_str("max-queues"), (struct slice){0});
@@ -61,9 +61,7 @@ static enum rule_result check_limits(struct kafka_session *s, struct kafka_job *
     if (needed && cluster_max && topology_queue_count(t) + needed > cluster_max)
         return KAFKA_JOB_FAIL(job, KAFKA_POLICY_VIOLATION, "the partitions would exceed cluster_queue_limit");
     if (!needed || vhost_max < 0) return RULE_DONE;
-    for (uint64_t cursor = 0; (queue = topology_next_queue(t, &cursor));)
-        needed += slice_equal(queue->vhost, vhost) && !topology_is_reply_queue(queue->name);
-    if (needed <= (uint64_t)vhost_max) return RULE_DONE;
+    if (needed + vhost_queue_count(t, vhost) <= (uint64_t)vhost_max) return RULE_DONE;
     return KAFKA_JOB_FAIL(job, KAFKA_POLICY_VIOLATION, "the partitions would exceed the vhost's limit max-queues");
 }
 

@@ -5,6 +5,7 @@
 #include "node/sites/links/federation/federated.h"
 #include "router/json.h"
 #include "router/policy.h"
+#include "router/policy_index.h"
 
 struct finder {
     const struct topology *topology;
@@ -14,29 +15,6 @@ struct finder {
     const struct exchange *exchange; /* at hand; else the queue */
     const struct queue_record *queue;
 };
-
-static bool is_federation(const json_t *definition)
-{
-    const char *key;
-    json_t *value;
-    json_object_foreach((json_t *)(uintptr_t)definition, key, value)
-    {
-        if (!strncmp(key, "federation-upstream", strlen("federation-upstream"))) return true;
-    }
-    return false;
-}
-
-static bool any_federation(const struct topology *t)
-{
-    const struct registry_item *item;
-    bool found = false;
-    for (uint64_t cursor = 0; !found && (item = registry_next(t, REGISTRY_POLICY, &cursor));) {
-        json_t *policy = json_of(item->value, NULL);
-        found = is_federation(json_object_get(policy, "definition"));
-        json_decref(policy);
-    }
-    return found;
-}
 
 static void put_entry(struct buf *entry, const json_t *overrides, bool is_queue)
 {
@@ -85,6 +63,7 @@ static void find_exchanges(struct finder *f)
     for (uint64_t cursor = 0; (f->exchange = topology_next_exchange(f->topology, &cursor));) {
         /* The default exchange has no bindings, an internal one takes no publishes. */
         if (!f->exchange->name.size || f->exchange->internal) continue;
+        if (!policy_index_vhost_has(f->topology, f->exchange->vhost, POLICY_FEDERATES)) continue;
         policy_of_exchange(f->topology, f->exchange, &m);
         if (m.definition) upstream_find(f->topology, f->exchange->vhost, m.definition, on_upstream, f);
     }
@@ -94,7 +73,7 @@ static void find_queues(struct finder *f)
 {
     struct policy_match m;
     for (uint64_t cursor = 0; (f->queue = topology_next_queue(f->topology, &cursor));) {
-        if (f->queue->exclusive) continue;
+        if (f->queue->exclusive || !policy_index_vhost_has(f->topology, f->queue->vhost, POLICY_FEDERATES)) continue;
         policy_of_queue(f->topology, f->queue, &m);
         if (m.definition) upstream_find(f->topology, f->queue->vhost, m.definition, on_upstream, f);
     }
@@ -104,7 +83,7 @@ void federation_find(const struct topology *t, const char *cluster_name,
                      void (*found)(void *arg, const struct federation_link *link), void *arg)
 {
     struct finder f = {.topology = t, .found = found, .arg = arg};
-    if (!any_federation(t)) return;
+    if (!policy_index_has(t, POLICY_FEDERATES)) return;
     cluster_identity_read(t, cluster_name, &f.cluster);
     find_exchanges(&f);
     find_queues(&f);

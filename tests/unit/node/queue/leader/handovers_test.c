@@ -78,8 +78,7 @@ static int set_up(void **state)
     s->broker.io = &s->io;
     s->broker.leaders = s->leaders;
     s->broker.take_for_group = take_queue;
-    s->host = (struct host){
-        .broker = &s->broker, .id = SOURCE, .group = &s->group, .queues = s->bench->queues, .settings_cursor = UINT64_MAX};
+    s->host = (struct host){.broker = &s->broker, .id = SOURCE, .group = &s->group, .queues = s->bench->queues};
     list_init(&s->broker.awake);
     list_init(&s->host.awake_link);
     ports_open(&s->broker);

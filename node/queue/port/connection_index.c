@@ -1,0 +1,102 @@
+#include "node/queue/port/connection_index.h"
+
+#include <ctype.h>
+
+#include "base/hash.h"
+#include "node/queue/port/port_internal.h"
+#include "router/registry_changes.h"
+
+/* A directory's user may be listed under another spelling. Names with the same hash only cause needless checks. */
+static uint64_t hash_of(struct slice name)
+{
+    uint64_t hash = 0;
+    for (size_t i = 0; i < name.size; i++) hash = hash_u64(hash + (uint64_t)tolower(name.data[i]));
+    return hash | 1;
+}
+
+void connection_index_update(struct broker_connection *c)
+{
+    connection_index_remove(c);
+    for (unsigned key = 0; key < CONNECTION_KEYS; key++) {
+        struct map_u64 *lists = &c->broker->ports->connection_index.lists[key];
+        struct connection_entry *entry = &c->index_entries[key];
+        entry->hash = hash_of(buf_slice(key == CONNECTION_BY_USER ? &c->user : &c->vhost));
+        struct list *list = map_u64_get(lists, entry->hash);
+        if (!list) {
+            list = mem_alloc(sizeof *list);
+            list_init(list);
+            map_u64_set(lists, entry->hash, list);
+        }
+        list_append(list, &entry->link);
+    }
+}
+
+void connection_index_remove(struct broker_connection *c)
+{
+    for (unsigned key = 0; key < CONNECTION_KEYS; key++) {
+        struct map_u64 *lists = &c->broker->ports->connection_index.lists[key];
+        struct connection_entry *entry = &c->index_entries[key];
+        if (!entry->hash) continue;
+        list_remove(&entry->link);
+        if (list_empty(map_u64_get(lists, entry->hash))) mem_free(map_u64_remove(lists, entry->hash));
+        if (!lists->count) map_u64_close(lists);
+        entry->hash = 0;
+    }
+}
+
+static void check_connection(struct broker_connection *c)
+{
+    if (!c->session) return;
+    session_registry_changed(c->session, c->broker->now_ms);
+    if (c->touched) c->touched(c->touched_arg);
+}
+
+/* The lists that the changes concern. Deleting a vhost changes many items, but each list is checked once. */
+struct concerned {
+    struct map_u64 seen[CONNECTION_KEYS];
+    struct {
+        enum connection_key key;
+        uint64_t hash;
+    } lists[REGISTRY_CHANGES_KEPT + 1];
+    size_t count;
+};
+
+static void add_list(struct concerned *c, enum connection_key key, struct slice name)
+{
+    uint64_t hash = hash_of(name);
+    if (map_u64_set(&c->seen[key], hash, c)) return;
+    c->lists[c->count].key = key;
+    c->lists[c->count++].hash = hash;
+}
+
+static void note_change(void *arg, enum registry_kind kind, struct slice vhost, struct slice name)
+{
+    (void)vhost;
+    if (kind == REGISTRY_VHOST) add_list(arg, CONNECTION_BY_VHOST, name);
+    if (kind == REGISTRY_USER || kind == REGISTRY_PERMISSION || kind == REGISTRY_TOPIC_PERMISSION) add_list(arg, CONNECTION_BY_USER, name);
+}
+
+/* A connection that is refused is freed later, so the list stays. */
+static void check_list(const struct connection_index *index, enum connection_key key, uint64_t hash)
+{
+    struct list *list = map_u64_get(&index->lists[key], hash);
+    if (!list) return;
+    LIST_FOR(list, at) {
+        struct connection_entry *entries = LIST_ITEM(at, struct connection_entry, link) - key;
+        check_connection(LIST_ITEM(entries, struct broker_connection, index_entries));
+    }
+}
+
+void connection_index_follow_registry(struct broker *b)
+{
+    struct connection_index *index = &b->ports->connection_index;
+    if (index->registry_version == registry_version(b->params.topology)) return;
+    struct concerned concerned = {0};
+    add_list(&concerned, CONNECTION_BY_VHOST, (struct slice){0});
+    if (registry_changes_follow(b->params.topology, &index->registry_version, note_change, &concerned)) {
+        for (size_t i = 0; i < concerned.count; i++) check_list(index, concerned.lists[i].key, concerned.lists[i].hash);
+    } else {
+        LIST_FOR_SAFE(&b->ports->connections, link) check_connection(LIST_ITEM(link, struct broker_connection, link));
+    }
+    for (unsigned key = 0; key < CONNECTION_KEYS; key++) map_u64_close(&concerned.seen[key]);
+}
