@@ -53,6 +53,18 @@ def switch_over(primary: Site, standby: Site) -> None:
     standby.wait_healthy()
 
 
+def check_new_keys_of_links(node: Node, status: int) -> None:
+    """An older node could not run these links."""
+    upstream = {"downstream-name": "east"}
+    for component, value in (("federation-upstream", {"uri": "amqp://", **upstream}),
+                             ("federation-upstream-set", [{"upstream": "new", **upstream}]),
+                             ("shovel", {"src-uri": "amqp://", "src-queue": "idle", "dest-uri": "amqp://", "dest-exchange": "amq.fanout",
+                                         "dest-discard-unroutable": True, "paused": True})):
+        reply = Api(node)("PUT", f"/parameters/{component}/%2F/new", {"value": value})
+        assert reply.status == status and (status != 400 or "upgrade all nodes" in str(reply.json)), reply
+        Api(node)("DELETE", f"/parameters/{component}/%2F/new")
+
+
 @pytest.mark.limit(600)
 @pytest.mark.heavy
 def test_rolling_upgrade() -> None:
@@ -71,7 +83,10 @@ def test_rolling_upgrade() -> None:
                     load.wait_for_progress()
                     restart(node, program, traffic)
                     mqtt_state.check_subscribing(node)
+                    if node is second:
+                        check_new_keys_of_links(node, 400)
                 kit.wait_for("the next feature level", lambda: level_of(cluster) > LATEST_LEVEL)
+                check_new_keys_of_links(first, 201)
                 load.wait_for_progress()
                 restart(second, new, traffic)   # replays a log with entries of both versions
                 load.wait_for_progress()

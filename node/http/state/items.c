@@ -104,6 +104,29 @@ static bool change(struct http *h, const struct topology_command *c, struct refu
     return false;
 }
 
+/* Returns a key of a link, or of an entry of an upstream set, that is new in version 1.3. Borrows `value`, which can be NULL. */
+static const char *link_key_of_1_3(const json_t *value)
+{
+    static const char *const keys[] = {"downstream-name", "dest-discard-unroutable"};
+    for (size_t k = 0; k < sizeof keys / sizeof keys[0]; k++) {
+        if (json_object_get(value, keys[k])) return keys[k];
+        for (size_t i = 0; i < json_array_size(value); i++)
+            if (json_object_get(json_array_get(value, i), keys[k])) return keys[k];
+    }
+    return NULL;
+}
+
+/* Any node can be chosen to run a link, and an older one would reject the definition and leave the link down. */
+static bool check_link_level(struct http *h, struct item_name n, const json_t *value, struct refusal *why)
+{
+    const char *key = n.kind == REGISTRY_PARAMETER && link_is_component(n.name) ? link_key_of_1_3(value) : NULL;
+    if (!key || cluster_level(h) >= LEVEL_OF_VERSION_1_3) return true;
+    *why = (struct refusal){.code = 400};
+    snprintf(why->text, sizeof why->text, "the key '%s' requires feature level %d; start and upgrade all nodes first", key,
+             LEVEL_OF_VERSION_1_3);
+    return false;
+}
+
 /* Shovels and upstreams are the layer above's: it knows what a sound one is. */
 static bool check_parameter(struct http *h, struct item_name n, struct slice value, struct refusal *why)
 {
@@ -128,7 +151,7 @@ bool item_command(struct http *h, struct item_name n, json_t *value, struct buf 
     struct err err;
     char *text = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
     bool json = text && registry_canonical(slice_str(text), canonical, &err);
-    bool ok = json && check_parameter(h, n, buf_slice(canonical), why);
+    bool ok = json && check_parameter(h, n, buf_slice(canonical), why) && check_link_level(h, n, value, why);
     *c = registry_set_command(n.kind, n.vhost, n.name, n.detail, buf_slice(canonical));
     if (!json) {
         *why = (struct refusal){.code = 400};
