@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import pathlib
+import signal
 import socket
 import struct
 import subprocess
@@ -23,6 +24,7 @@ from cluster_node import HTTP_OFFSET
 from ports import free_base_port
 
 PLUGINS = ("rabbitmq_management", "rabbitmq_stream")
+LINK_PLUGINS = rabbitmq.PLUGINS[1:]
 CONFIGURATION = """
 global
     maxconn 500
@@ -72,6 +74,20 @@ class Site(Pair):
     def cut_over(self, *words: str) -> dict[str, typing.Any]:
         """Returns the report."""
         return dict(json.loads(self.migrate(*self.words, *words, "--formatter", "json")))
+
+    @contextlib.contextmanager
+    def held_at(self, step: str, *words: str) -> typing.Iterator[subprocess.Popen[str]]:
+        """Yields a cut-over that SIGSTOP holds just after it has announced `step`. It is killed unless it has exited."""
+        with self.spawn(*self.words, *words) as tool:
+            try:
+                lines = [""]
+                while not lines[-1].startswith(f"{step}:"):
+                    lines.append(typing.cast(typing.IO[str], tool.stdout).readline())
+                    assert lines[-1], "".join(lines)
+                tool.send_signal(signal.SIGSTOP)
+                yield tool
+            finally:
+                tool.kill()
 
     def await_the_end(self) -> None:
         """Waits for the drain, and removes it."""
@@ -139,3 +155,54 @@ def read_on(side: Side, stream: str, name: str, count: int) -> list[bytes]:
         client.store_offset(stream, name, found[count - 1].offset)
         kit.wait_for("the offset is stored", lambda: stored_offset(client, stream, name) == found[count - 1].offset)
         return [message.body for message in found[:count]]
+
+
+# --- links ---
+
+def federate(side: Side, name: str, other: Side) -> None:
+    """Messages for `fed` reach the queue `inbox` of both sites."""
+    side.api.put("/api/cluster-name", {"name": name})
+    with side.connected() as connection:
+        connection.call(1, "exchange.declare", exchange="fed", type="topic", durable=True)
+        kit.declare(connection, "inbox")
+        connection.call(1, "queue.bind", queue="inbox", exchange="fed", routing_key="news")
+    side.api.put("/api/parameters/federation-upstream/%2F/other",
+                 {"value": {"uri": f"amqp://guest:guest@127.0.0.1:{other.amqp_port}", "reconnect-delay": 1}})
+    side.api.put("/api/parameters/federation-upstream-set/%2F/sites", {"value": [{"upstream": "other"}]})
+    side.api.put("/api/policies/%2F/fed", {"pattern": "^fed$", "definition": {"federation-upstream-set": "sites"}})
+
+
+def await_link(side: Side) -> None:
+    kit.wait_for(f"the link of {side.name} runs",
+                 lambda: [one["status"] for one in side.api.get("/api/federation-links")] == ["running"], 60, 0.2)
+
+
+def links_of(side: Side) -> list[str]:
+    return sorted(one["name"] for one in side.api.get("/api/parameters") if one["component"].startswith(("shovel", "federation")))
+
+
+def assert_links_run_on(both: Site, side: Side) -> None:
+    """They are those of add_links()."""
+    other = both.rabbit if side is both.warren else both.warren
+    assert (links_of(side), links_of(other)) == (["carry", "other", "sites"], [])
+    await_link(side)
+    both.front.fill("outbox", [b"carried"])
+    kit.wait_for("the shovel runs", lambda: migrate_kit.ready(both.front, "carried") == 1, 30)
+    both.front.take("carried", 1)
+
+
+@contextlib.contextmanager
+def add_links(both: Site) -> typing.Iterator[Side]:
+    """Gives RabbitMQ, which needs LINK_PLUGINS, a shovel and federation in both directions. Yields the other site."""
+    with kit.cluster(1) as cluster:
+        rabbit, west = both.rabbit, Side("west", f"http://127.0.0.1:{cluster.nodes[0].http_port}", cluster.nodes[0].amqp_port, 0)
+        federate(rabbit, "east", west)
+        federate(west, "west", both.front)
+        for name in ("outbox", "carried"):
+            rabbit.fill(name, [])
+        rabbit.api.put("/api/parameters/shovel/%2F/carry", {"value": {
+            "src-uri": "amqp://", "src-queue": "outbox", "dest-uri": f"amqp://guest:guest@127.0.0.1:{rabbit.amqp_port}",
+            "dest-queue": "carried"}})
+        for side in (rabbit, west):
+            await_link(side)
+        yield west

@@ -6,7 +6,7 @@ from unittest import mock
 import pytest
 
 import kit
-from cutover_kit import read_on, site
+from cutover_kit import LINK_PLUGINS, add_links, assert_links_run_on, read_on, site
 from manual_pages import commands
 from migrate_kit import EVERYTHING, PASSWORD, QUORUM, STREAM, send
 from places import ROOT
@@ -125,13 +125,19 @@ def assert_backlog(side, bodies):
         assert kit.bodies_of(events) == bodies and {event.fields["routing_key"] for event in events} == {"order.new"}
 
 
+def assert_links_carry(both, side, west):
+    send(west, "news", [b"from afar"], "fed")
+    assert_links_run_on(both, side)
+    assert kit.bodies_of(side.take("inbox", 1)) == [b"from afar"]
+
+
 @pytest.mark.extended
 @pytest.mark.heavy
 @pytest.mark.limit(400)
 def test_there_and_back():
-    """The guide's commands move a backlog, a stream with its offset and a scheduled message from RabbitMQ 3.10, and back"""
+    """The guide's commands move a backlog, a stream with its offset, a scheduled message and links from RabbitMQ 3.10, and back"""
     dry_run, cut_over, finish, abort, back = commands.blocks((ROOT / "docs/operate/migration.md").read_text(encoding="utf-8"), "sh")
-    with site() as both, commands.folder_of_a_reader() as folder:
+    with site(plugins=LINK_PLUGINS) as both, add_links(both) as west, commands.folder_of_a_reader() as folder:
         def run(block):
             script = dry_run.partition("warrenctl")[0] + block
             changes = {"http://10.0.0.1:15672": both.warren.url, "http://10.0.0.9:15672": both.rabbit.url, "old-password": f"'{PASSWORD}'",
@@ -170,6 +176,8 @@ def test_there_and_back():
         with pytest.raises(kit.amqp.Closed):
             both.rabbit.connect()
         assert_backlog(front, orders)
+        assert_links_carry(both, both.warren, west)
+        assert both.warren.api.get("/api/vhosts/%2F")["consumer_timeout"] == 1_800_000
         assert read_on(front, "clicks", "reader", 1)[0].endswith(clicks[15])
         assert front.read("clicks", 20) == clicks[:20] and not both.warren.api.get("/api/queues/%2F/later")["messages"]
         with front.connected() as connection:
@@ -193,5 +201,6 @@ def test_there_and_back():
             connection.call(1, "queue.unbind", **binding)
         assert "Warren can be stopped" in run(back) and both.product() == "RabbitMQ"
         assert_backlog(front, orders)
+        assert_links_carry(both, both.rabbit, west)
         assert front.read("clicks", 30) == clicks and read_on(front, "clicks", "reader", 1)[0].endswith(clicks[23])
         both.assert_no_migration()

@@ -3,9 +3,11 @@
 import concurrent.futures
 import contextlib
 import json
+import os
 import queue
 import re
 import signal
+import subprocess
 import threading
 import time
 
@@ -13,8 +15,9 @@ import pytest
 
 import kit
 import shop
-from cutover_kit import site, stored_offset
-from migrate_kit import QUORUM, ready, send
+from cutover_kit import LINK_PLUGINS, add_links, assert_links_run_on, site, stored_offset
+from migrate_kit import PASSWORD, QUORUM, ready, send
+from places import ROOT
 
 STEPS = ("prepare", "close", "copy", "move", "switch", "drain")
 BACKLOGS = {"held.classic": {}, "held.quorum": QUORUM}
@@ -143,6 +146,8 @@ def run_with_faults(both, words, fault, target):
             assert not untouched
             return "".join(output)
         time.sleep(1)
+        if "is being aborted" in output[-1]:    # The victim was still down when the previous command tried to abort.
+            output.append(both.migrate("cutover", "--abort"))
     raise AssertionError("".join(output))
 
 
@@ -194,16 +199,10 @@ def test_shop(version, nodes, tmp_path):
 
 
 def interrupted_at(both, step, *words):
-    with both.spawn(*both.words, *words) as tool:
-        lines = []
-        for line in tool.stdout:
-            lines.append(line)
-            if line.startswith(f"{step}:"):
-                break
-        assert lines[-1].startswith(f"{step}:"), lines
+    with both.held_at(step, *words) as tool:
         if step == "move":
+            tool.send_signal(signal.SIGCONT)
             await_some_moved(both.rabbit if "--back" in words else both.warren)
-        tool.kill()
 
 
 def aborts(both, source, *words):
@@ -330,6 +329,51 @@ def test_other_courses(version):
             case(both)
             kit.wait_for("RabbitMQ's statistics are current", lambda: not any(
                 one.get("messages") for one in both.rabbit.api.get("/api/queues") if one["type"] != "stream"), CATCH_UP_S, 0.5)
+
+
+@pytest.mark.long
+@pytest.mark.heavy
+@pytest.mark.limit(300)
+def test_terminal_closes():
+    """The abort is completed although nothing can be printed, and although both the kernel and the shell send SIGHUP"""
+    with site() as both:
+        fill_backlogs(both.rabbit)
+        window, terminal = os.openpty()
+        with subprocess.Popen([ROOT / "ha" / "warrenctl", "--url", both.warren.url, "migrate", *both.words], stdin=subprocess.DEVNULL,
+                              stdout=terminal, stderr=terminal, env={**os.environ, "WARREN_SOURCE_PASSWORD": PASSWORD}) as tool:
+            os.close(terminal)
+            shown = b""
+            while b"move:" not in shown:
+                shown += os.read(window, 4096)
+            await_some_moved(both.warren)
+            os.close(window)
+            while tool.poll() is None:
+                tool.send_signal(signal.SIGHUP)
+                time.sleep(0.2)
+        assert tool.returncode and not both.is_paused() and both.product() == "RabbitMQ"
+        both.assert_no_migration()
+        take_backlogs(both.front)
+
+
+@pytest.mark.long
+@pytest.mark.heavy
+@pytest.mark.limit(300)
+def test_warren_fails_before_the_move():
+    """RabbitMQ is reopened without the journal, and a later command closes it again and copies what has changed since"""
+    with site(plugins=LINK_PLUGINS) as both, add_links(both):
+        both.rabbit.fill("work", [b"before"])
+        with both.held_at("copy", "--timeout", "10") as tool:
+            kit.kill(both.cluster.nodes[0])
+            tool.send_signal(signal.SIGCONT)
+            output = tool.communicate()[0]
+        assert tool.returncode and "The clients use RabbitMQ again" in output, output
+        both.front.fill("work", [b"after"])
+        both.front.fill("new", [b"new"])
+        kit.start(both.cluster, both.cluster.nodes[0])
+        assert_links_run_on(both, both.rabbit)
+        assert both.cut_over()["can_stop_source"] and both.product() == "Warren"
+        assert [kit.bodies_of(both.front.take(*one)) for one in (("work", 2), ("new", 1))] == [[b"before", b"after"], [b"new"]]
+        assert_links_run_on(both, both.warren)
 
 
 def consume_plainly(side, name):

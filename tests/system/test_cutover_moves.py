@@ -2,6 +2,8 @@
 
 import contextlib
 import json
+import re
+import signal
 import threading
 from unittest import mock
 
@@ -9,16 +11,14 @@ import pytest
 
 import kit
 import mqtt_kit
-import rabbitmq
-from cutover_kit import site
-from migrate_kit import QUORUM, STREAM, Side, path_of, ready, send
+from cutover_kit import LINK_PLUGINS, add_links, assert_links_run_on, await_link, federate, links_of, site
+from migrate_kit import QUORUM, STREAM, Side, path_of, send
 
 from ctl.cutover import behaviour, differences, link_plan, unreadable
 from ctl.cutover.behaviour import Behaviour
 from ctl.cutover.link_plan import Move
 from ctl.migrate.migrate_brokers import Broker, Rabbit
 
-LINK_PLUGINS = rabbitmq.PLUGINS[1:]
 FORWARD, BACK = Move(True, "east", {("localhost", 5672)}), Move(False, "east")
 LOCAL = {"src-uri": "amqp://", "src-queue": "q", "dest-uri": "amqp://", "dest-queue": "other"}
 FAR = {"uri": "amqp://user:secret@west"}
@@ -45,6 +45,8 @@ def stoppers(findings):
     ("conflict", BACK, link("shovel", {**LOCAL, "paused": True})),
     ("conflict", FORWARD, link("shovel", {**LOCAL, "dest-uri": "amqp:///stays"})),
     ("conflict", FORWARD, link("shovel", {**LOCAL, "src-uri": "amqp://u:p@localhost/%2F"}, "stays")),
+    ("conflict", FORWARD, link("shovel", LOCAL, "stays")),
+    (None, FORWARD, link("federation-upstream", {"uri": "amqp://localhost"}, "stays")),
     ("conflict", FORWARD, link("federation-upstream-set", [{"upstream": "l", **FAR}]))])
 def test_refusals_of_links(expected, move, one):
     """A link that would lose messages, or could not run after the move, is a risk or a conflict"""
@@ -56,6 +58,8 @@ def test_definitions_of_links():
     """The source's own address becomes a local end, and an upstream keeps the name under which it has its backlog"""
     shovel = link("shovel", {**LOCAL, "src-uri": ["amqp://u:p@localhost:5672/a%20b?heartbeat=5", "amqp://localhost:5673"]})
     assert link_plan.translate(shovel, FORWARD)["value"] == {**LOCAL, "src-uri": ["amqp:///a%20b", "amqp://localhost:5673"]}
+    for component, key, vhost in (("shovel", "src-uri", "%2F"), ("federation-upstream", "uri", "shop")):    # as on both brokers
+        assert link_plan.translate(link(component, {key: "amqp://u:p@localhost"}, "shop"), FORWARD)["value"][key] == [f"amqp:///{vhost}"]
     moved = link_plan.translate(link("federation-upstream", FAR), FORWARD)
     assert moved["value"] == {**FAR, "downstream-name": "east"} and link_plan.translate(moved, BACK)["value"] == FAR
 
@@ -171,24 +175,6 @@ class Traffic:
         self.thread.join()
 
 
-def federate(side, name, other):
-    """Messages for `fed` reach the queue `inbox` of both sites."""
-    side.api.put("/api/cluster-name", {"name": name})
-    with side.connected() as connection:
-        connection.call(1, "exchange.declare", exchange="fed", type="topic", durable=True)
-        kit.declare(connection, "inbox")
-        connection.call(1, "queue.bind", queue="inbox", exchange="fed", routing_key="news")
-    side.api.put("/api/parameters/federation-upstream/%2F/other",
-                 {"value": {"uri": f"amqp://guest:guest@127.0.0.1:{other.amqp_port}", "reconnect-delay": 1}})
-    side.api.put("/api/parameters/federation-upstream-set/%2F/sites", {"value": [{"upstream": "other"}]})
-    side.api.put("/api/policies/%2F/fed", {"pattern": "^fed$", "definition": {"federation-upstream-set": "sites"}})
-
-
-def await_link(side):
-    kit.wait_for(f"the link of {side.name} runs",
-                 lambda: [one["status"] for one in side.api.get("/api/federation-links")] == ["running"], 60, 0.2)
-
-
 def assert_everything_arrives(sides, publishers):
     """Each site gets each message of both sites, and for the first time in its order."""
     for one in publishers:
@@ -206,54 +192,30 @@ def assert_everything_arrives(sides, publishers):
             assert [body for body in seen if body.startswith(one.prefix.encode())][:len(one.confirmed)] == one.confirmed
 
 
-def links_of(side):
-    return sorted(one["name"] for one in side.api.get("/api/parameters") if one["component"].startswith(("shovel", "federation")))
-
-
-def assert_links_run_on(both, side):
-    other = both.rabbit if side is both.warren else both.warren
-    assert (links_of(side), links_of(other)) == (["carry", "other", "sites"], [])
-    await_link(side)
-    both.front.fill("outbox", [b"carried"])
-    kit.wait_for("the shovel runs", lambda: ready(both.front, "carried") == 1, 30)
-    both.front.take("carried", 1)
-
-
 def helper_exchanges(side):
     return [one["name"] for one in side.api.get("/api/exchanges") if one["name"].startswith("warren-")]
 
 
-def abort_in_the_pause(both, *words):
-    with both.spawn(*both.words, *words) as tool:
-        lines = []
-        while not lines or not lines[-1].startswith("copy:"):
-            lines.append(tool.stdout.readline())
-            assert lines[-1], lines
-        tool.kill()
+def abort_in_the_pause(both):
+    """The journal has the links by then, and their passwords appear nowhere."""
+    with both.held_at("copy"):
+        shown = [json.dumps(both.warren.api.get("/api/parameters")), kit.read_log(both.cluster.nodes[0]), both.migrate("status")]
+        assert "carried" in shown[0] and not [text for text in shown if re.search(r"://[\w-]+:\w+@", text)]
+        assert [path.stat().st_mode & 0o777 for path in both.folder.glob("warren/cutover/links-*")] == [0o600]
     assert "has all its messages" in both.migrate("cutover", "--abort", *both.source)
 
 
+@pytest.mark.long
 @pytest.mark.heavy
 @pytest.mark.limit(600)
-@pytest.mark.parametrize("version", [pytest.param("4.2", marks=pytest.mark.extended), pytest.param("3.10", marks=pytest.mark.long),
-                                     pytest.param("4.3", marks=pytest.mark.long)])
+@pytest.mark.parametrize("version", ["3.10", "4.2", "4.3"])
 def test_round_trip_with_links(version):
     """A site with a shovel, a stream and federation in both directions aborts, moves, returns and moves again, with no step by hand"""
     settings = {"consumer_timeout": "7200000"}
-    with site(version, rabbit_settings=settings, plugins=LINK_PLUGINS) as both, kit.cluster(1) as cluster:
+    with site(version, rabbit_settings=settings, plugins=LINK_PLUGINS) as both, add_links(both) as west:
         rabbit, warren, front = both.rabbit, both.warren, both.front
-        west = Side("west", f"http://127.0.0.1:{cluster.nodes[0].http_port}", cluster.nodes[0].amqp_port, 0)
-        federate(rabbit, "east", west)
-        federate(west, "west", front)
-        for name in ("outbox", "carried"):
-            rabbit.fill(name, [])
-        rabbit.api.put("/api/parameters/shovel/%2F/carry", {"value": {
-            "src-uri": "amqp://", "src-queue": "outbox", "dest-uri": f"amqp://guest:guest@127.0.0.1:{rabbit.amqp_port}",
-            "dest-queue": "carried"}})
         rabbit.api.put("/api/vhost-limits/%2F/max-connections", {"value": 500})
         rabbit.fill("log", [b"first"], STREAM)
-        for side in (rabbit, west):
-            await_link(side)
         plan = both.migrate(*both.words, "--dry-run")
         assert ("does not report its consumer timeout" if version == "3.10" else "(7200000 ms)") in plan and "shovel 'carry'" in plan, plan
         publishers = [Traffic(front, "e"), Traffic(west, "w")]
@@ -271,7 +233,7 @@ def test_round_trip_with_links(version):
         front.fill("log", [b"second"], STREAM)
         front.fill("taken", [b"returns"])
 
-        both.cut_over("--back")
+        assert "exchanges warren-cutover.*" in both.migrate(*both.words, "--back")
         assert_links_run_on(both, rabbit)
         front.take("taken", 1)
         send(front, "log", [b"third"])
@@ -332,3 +294,29 @@ def test_what_is_named():
         assert [one["kind"] for one in plan["findings"] if one["severity"] != "note"] == ["links"], plan
         both.cut_over("--back", *accepted)
         assert links_of(rabbit) == ["tap"] and not [one for one in rabbit.api.get("/api/queues") if one["name"].startswith("shovel: ")]
+
+
+@pytest.mark.long
+@pytest.mark.heavy
+@pytest.mark.limit(400)
+def test_nothing_is_forgotten_on_the_way_back():
+    """A link that RabbitMQ refuses stops the command before the pause. One that has not moved, or a late half message, keeps Warren"""
+    with site(plugins=LINK_PLUGINS) as both:
+        warren, path = both.warren, "/api/parameters/shovel/%2F/carry"
+        shovel = {**LOCAL, "dest-uri": f"amqp://nobody:top-secret@127.0.0.1:{both.rabbit.amqp_port}"}
+        for name in ("q", "checks"):
+            warren.fill(name, [])
+        warren.api.put(path, {"value": {**shovel, "src-predeclared": True}})
+        refusal = both.migrate(*both.words, "--back", fails=True)
+        assert "RabbitMQ refuses the shovel 'carry'" in refusal and "still use Warren" in refusal and "top-secret" not in refusal, refusal
+        warren.api.put(path, {"value": shovel})
+        with warren.connected() as client, both.held_at("close", "--back") as tool:
+            kit.publish(client, "q", [b"undecided"], headers={"x-half-message": "1", "x-half-check-queue": "checks"})
+            tool.send_signal(signal.SIGCONT)
+            report = tool.communicate()[0]
+        assert "has half messages" in report and "Keep Warren running" in report, report
+        assert (links_of(both.rabbit), links_of(warren)) == (["carry"], [])
+        warren.api.post("/api/definitions", {"parameters": [{**link("shovel", {**shovel, "src-uri": shovel["dest-uri"]}), "name": "late"}]})
+        assert "the shovel 'late' in vhost '/' has not moved" in both.migrate("status", "--accept", "leftovers")
+        assert "Warren can be stopped" in both.migrate("finish", "--accept", "leftovers")
+        assert (links_of(both.rabbit), links_of(warren)) == (["carry", "late"], [])

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import signal
 import threading
 import time
@@ -11,12 +12,12 @@ import pytest
 
 import kit
 from cutover_kit import read_on, site
-from migrate_kit import QUORUM, STREAM, ready, send
+from migrate_kit import QUORUM, STREAM, Side, ready, send
 
-from ctl.cli.outcome import TEMPORARY
-from ctl.cutover import proof, watchdog
+from ctl.cli.outcome import TEMPORARY, Failure
+from ctl.cutover import command, proof, watchdog
 from ctl.cutover.switch import Haproxy
-from ctl.migrate.migrate_brokers import Rabbit
+from ctl.migrate.migrate_brokers import Broker, Rabbit
 
 Q = ("/", "q")
 STATISTICS = {"on": {}, "off": {"management.disable_stats": "true"}, "uncollected": {"management_agent.disable_metrics_collector": "true"}}
@@ -81,6 +82,44 @@ def test_deadline():
     dog.limit_s = 0.05
     with pytest.raises(watchdog.Interrupted, match="no progress"), dog.armed():
         time.sleep(kit.PATIENCE)
+
+
+def test_second_hangup():
+    """A terminal that closes sends SIGHUP twice, and the second one does not interrupt the abort"""
+    dog = watchdog.Watchdog(0)
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)
+    with pytest.raises(watchdog.Interrupted, match="SIGHUP"), dog.armed():
+        os.kill(os.getpid(), signal.SIGHUP)
+    with dog.armed():
+        os.kill(os.getpid(), signal.SIGHUP)
+
+
+@pytest.mark.parametrize("error", [KeyError("messages"), BrokenPipeError(), KeyboardInterrupt()])
+def test_any_failure_aborts(error):
+    """A failure that no step expects does not leave the clients paused either"""
+    pair = mock.MagicMock()
+    pair.journal.state = {"step": "move", "switch": None}
+    with mock.patch.object(command.Cutover, "run", side_effect=error), mock.patch.object(command, "_abort") as abort, \
+            pytest.raises(Failure, match="is aborted"):
+        command._run(pair, None)
+    abort.assert_called_once()
+
+
+def test_search_of_warren():
+    """The second source of the way back finds the messages that a consumer holds, and those that are in no queue"""
+    with kit.cluster(1) as cluster:
+        side = Side("Warren", f"http://127.0.0.1:{cluster.nodes[0].http_port}", cluster.nodes[0].amqp_port, 0)
+        warren = Broker("Warren", side.api, None)
+        side.fill("log", [b"stays"], STREAM)
+        side.fill("ignored", kit.numbered(250))
+        assert not any(proof.search(warren, {("/", "ignored")}, proof.UNDELIVERED))
+        side.fill("q", [b"held"])
+        with side.connected() as connection:
+            kit.publish(connection, "q", [b"undecided"], headers={"x-half-message": "1", "x-half-check-queue": "ignored"})
+            connection.call(1, "basic.consume", queue="q")
+            assert connection.poll(kit.PATIENCE)
+            assert proof.search(warren, {("/", "ignored")}, ["unacked"]).withheld == {Q: 1}
+            assert "has half messages" in proof.search(warren, (), ["half"]).unqueued[0]
 
 
 def fill(both, has_retries):

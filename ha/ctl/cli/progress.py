@@ -1,5 +1,6 @@
 """Progress of long work, on standard error: one line that changes on a terminal, a line every few seconds elsewhere."""
 
+import contextlib
 import sys
 import time
 
@@ -7,6 +8,12 @@ from . import escape
 
 LINE_INTERVAL = 5.0         # seconds, when it is not a terminal
 TERMINAL_INTERVAL = 0.1
+
+
+def write(text):
+    """A terminal that has hung up, or a pipe without a reader, must not end the work."""
+    with contextlib.suppress(OSError):
+        print(text, end="", file=sys.stderr, flush=True)
 
 
 class Progress:
@@ -21,12 +28,11 @@ class Progress:
             return
         self.shown = now
         line = escape.line(f"{self.what}: {text} ({now - self.began:.0f} s)")
-        print(f"\r\033[K{line}" if self.terminal else line, end="" if self.terminal else "\n", file=sys.stderr,
-              flush=True)
+        write(f"\r\033[K{line}" if self.terminal else f"{line}\n")
 
     def count(self, done, total):
         self.show(f"{done} of {total}, {100 * done // total if total else 100} %")
 
     def end(self):
         if self.terminal and not self.silent and self.shown != self.began:
-            print("\r\033[K", end="", file=sys.stderr, flush=True)
+            write("\r\033[K")

@@ -198,7 +198,7 @@ def make_plan(call: Call, source: Broker, target: Broker, state: Item) -> Plan:
                         not str(one.get("consumer_tag")).startswith("stream.subid-")},
         begun_streams={key for key in queues if migrate_streams.record_name(key) in records} |
         (round_trip.returned_streams(target, Store(call), target_queues, state["reverses"]) if source is rabbit else set()),
-        has_stream_port=bool(rabbit.stream_port), has_outage=bool(rabbit.outage()),
+        has_stream_port=bool(rabbit.stream_port), has_outage=rabbit.has_outage(),
         half_messages=[] if source is rabbit else source.listing("/api/half-messages"), sealed=fence.sealed(source),
         unpermitted=set(state["vhosts"]) - {one["vhost"] for broker in (source, target) for one in fence.permissions_of(broker)},
         reached=set(migrate_scheduled.reached_queues(source, delaying)),

@@ -3,21 +3,22 @@
 import contextlib
 import math
 import secrets
-import sys
+import traceback
 import typing
 
+from ..cli import progress
 from ..cli.call import Call
 from ..cli.formatters import Report, Rows, render_rows
-from ..cli.outcome import DATA, PARTIAL, TEMPORARY, BadUsage, Failure
+from ..cli.outcome import DATA, PARTIAL, SOFTWARE, TEMPORARY, BadUsage, Failure
 from ..migrate import migrate_check, migrate_scheduled
 from ..migrate.migrate_brokers import OWN_NAME, Broker, Item, Rabbit, key_of, named
 from ..migrate.migrate_findings import CONFLICT, NAMES_SHOWN, RISK, Finding, risk
 from ..migrate.migrate_state import Store
 from . import checks, drain, fence, steps, switch
-from .journal import Journal
+from .journal import Journal, Stopped
 from .pair import Pair
 from .steps import Cutover
-from .watchdog import Interrupted
+from .watchdog import Interrupted, outlive_terminal
 
 MAX_PAUSE_S = 30.0
 NO_CUTOVER = "No cut-over is in progress."
@@ -158,6 +159,8 @@ def _resume(call: Call, journal: Journal, administrator: Rabbit | None) -> Repor
     changes = _chosen(call, state)
     if state["step"] not in (steps.DRAIN, steps.DONE):
         _require_switch(call, changes["switch"])
+    if state["step"] in steps.UNDOABLE and not state.get("has_started_shovels"):
+        changes["step"] = steps.CLOSE   # The source may have been reopened while the journal was unavailable.
     gives_way = call.option("overtake") and not state["may_overtake"] and state["step"] != steps.PREPARE
     journal.claim(**changes, **(_address_of(administrator) if administrator else {}), overtakes=bool(state["overtakes"] or gives_way))
     return _run(Pair(call, journal), administrator)
@@ -191,8 +194,7 @@ def _run(pair: Pair, administrator: Rabbit | None, findings: typing.Sequence[Fin
     def announce(text: str) -> None:
         pair.progress.end()
         if not pair.progress.silent:
-            with contextlib.suppress(OSError):  # A terminal that has hung up must not stop the abort.
-                print(text, file=sys.stderr, flush=True)
+            progress.write(f"{text}\n")
 
     work, rows = Cutover(pair, announce), []
     try:
@@ -204,11 +206,13 @@ def _run(pair: Pair, administrator: Rabbit | None, findings: typing.Sequence[Fin
         shortfalls = work.shortfalls() if call.words[0] == "cutover" else []
         findings, step = [*findings, *(drain.notes(pair) if work.remainder else [])], state["step"]
         advice = [] if work.remainder else work.remove()
-    except (Failure, Interrupted) as error:
-        failure = error if isinstance(error, Failure) else Failure(str(error), TEMPORARY)
+    except (Exception, Interrupted, KeyboardInterrupt) as error:
+        failure = _as_failure(error)
         call.api.connection.close()     # A request may have been interrupted.
-        outcome = _undo(pair, announce, failure) if state["step"] in steps.UNDOABLE else _situation(pair)
-        raise Failure(f"{failure.text}\n{outcome}", failure.code, data=failure.data) from None
+        outcome = _undo(work, failure) if state["step"] in steps.UNDOABLE else _situation(pair)
+        if state["step"] == steps.DRAIN:
+            outcome += " Run warrenctl migrate finish to complete the cut-over."
+        raise Failure(f"{failure.text}\n{outcome}", failure.code, data=failure.data and {**failure.data, "outcome": outcome}) from None
     finally:
         pair.progress.end()
     if step == steps.ABORTED:
@@ -226,17 +230,32 @@ def _run(pair: Pair, administrator: Rabbit | None, findings: typing.Sequence[Fin
     return _unless_unseen(result)
 
 
-def _undo(pair: Pair, announce: typing.Callable[[str], None], failure: Failure) -> str:
+def _as_failure(error: BaseException) -> Failure:
+    """A reply that the command does not understand must not leave the clients paused either."""
+    if isinstance(error, Failure):
+        return error
+    if isinstance(error, (Interrupted, KeyboardInterrupt)):
+        return Failure(str(error) or "the command has received SIGINT", TEMPORARY)
+    return Failure("".join(traceback.format_exception(error)).rstrip(), SOFTWARE)
+
+
+def _undo(work: Cutover, failure: Failure) -> str:
     """Aborts after a failure in the pause, and says where the clients are. It gives up the order only if --overtake allows that."""
-    call, journal = pair.call, pair.journal
-    announce(f"failed: {failure.text}")
+    pair, journal, can_reopen_alone = work.pair, work.journal, work.can_reopen_alone()
+    outlive_terminal()
     try:
         with pair.watchdog.armed():
+            work.announce(f"failed: {failure.text}")
             journal.check_owner()
-        advice = _abort(call, journal, None).data["advice"]
+            advice = _abort(pair.call, journal, None).data["advice"]
     except (Failure, Interrupted) as error:
-        text = f"{pair.source.title} was not reopened: {error}" if journal.state.get("is_paused") else str(error)
-        return text if journal.state["step"] in steps.ABORT_STEPS else f"{text}\n{_situation(pair)}"
+        if can_reopen_alone and journal.state["is_paused"] and not isinstance(error, Stopped):
+            with contextlib.suppress(Failure, Interrupted, KeyError), pair.watchdog.armed():
+                work.reopen_alone()
+                return ("The clients use RabbitMQ again, and no message has moved. When Warren is available, complete the abort with "
+                        "warrenctl migrate cutover --abort.")
+        text = f"{pair.source.title} was not reopened: {error}" if journal.state["is_paused"] else str(error)
+        return text if text.endswith(_situation(pair)) else f"{text}\n{_situation(pair)}"
     return "\n".join([f"The cut-over is aborted, and the clients use {pair.source.title} again. Remove the cause, and repeat the command.",
                       *advice])
 

@@ -7,7 +7,7 @@ from ..migrate import migrate_link, migrate_scheduled
 from ..migrate.migrate_brokers import OWN_NAME, Item, Key, is_stream, is_temporary, key_of, named
 from ..migrate.migrate_clients import describe
 from ..migrate.migrate_findings import NOTE, Finding, about
-from . import fence, proof, shovels, streams
+from . import fence, links, proof, shovels, streams
 from .pair import DOWN, Pair, about_unlisted, certain_counts, counts, lasting_queues, streams_among
 from .shovels import DRAIN
 
@@ -76,10 +76,23 @@ def start(pair: Pair, backlog: Backlog) -> set[Key]:
     return backlog.fed | waiting
 
 
+def _accepts_leftovers(pair: Pair) -> bool:
+    return "leftovers" in (*pair.journal.state["accepted"], *pair.call.option("accept", []))
+
+
 def _counted(pair: Pair, queues: dict[Key, Item]) -> dict[Key, Item]:
-    accepted = {*pair.journal.state["accepted"], *pair.call.option("accept", [])}
     return {key: queue for key, queue in queues.items() if not queue.get("exclusive") and
-            not (is_temporary(queue) and "leftovers" in accepted)}
+            not (is_temporary(queue) and _accepts_leftovers(pair))}
+
+
+def _second_sources(pair: Pair, queues: dict[Key, Item]) -> proof.Verdict:
+    counted = _counted(pair, queues)
+    if pair.is_forward:
+        return proof.examine(pair.rabbit, counted)
+    states = [state for state in proof.UNDELIVERED if state != "half" or not _accepts_leftovers(pair)]
+    verdict = proof.search(pair.warren, queues.keys() - counted.keys(), states)
+    verdict.unseen.extend(streams.unreturned_by_reading(pair, streams_among(queues)))
+    return verdict
 
 
 def holdings(pair: Pair, queues: dict[Key, Item]) -> tuple[Remainder, dict[Key, int]]:
@@ -87,12 +100,13 @@ def holdings(pair: Pair, queues: dict[Key, Item]) -> tuple[Remainder, dict[Key, 
     is_schedule_over = pair.journal.state.get("is_schedule_over")
     found = certain_counts(pair.source, [key for key, queue in _counted(pair, queues).items() if not is_stream(queue)])
     connections, unlisted = pair.source.current_connections(fence.saved_permissions(pair))
-    unseen = [*(["a node of RabbitMQ is down or cut off"] if pair.is_forward and pair.rabbit.outage() else []),
+    unseen = [*(["a node of RabbitMQ is down or cut off"] if pair.is_forward and pair.rabbit.has_outage() else []),
               *about_unlisted(pair.source, unlisted), *(f"queue {named(key)} is down" for key, count in found.items() if count == DOWN)]
     return Remainder([
         *(f"{describe(one)} is connected" for one in connections if one.get("user") != OWN_NAME),
         *(f"user '{one['user']}' has permissions in vhost '{one['vhost']}' again; warrenctl migrate finish deletes them"
           for one in fence.permissions_of(pair.source)),
+        *links.unmoved(pair),
         *(f"exchange {named(key_of(one))} " + (f"has {one['messages_delayed']} delayed messages" if one.get("messages_delayed") else
                                                "can have delayed messages; after the longest delay, run warrenctl migrate finish "
                                                "--accept schedule")
@@ -122,13 +136,13 @@ def remainder(pair: Pair, is_thorough: bool = True) -> Remainder:
     if first.unseen or (first.held and not is_thorough):
         return first
     time.sleep(TRANSIT_S)
-    counted = _counted(pair, queues)
-    verdict = proof.examine(pair.rabbit, counted) if pair.is_forward else proof.Verdict({}, [])
+    counted, verdict = _counted(pair, queues), _second_sources(pair, queues)
     queues = pair.source.queues()
     second, found = holdings(pair, queues)
     withheld = {key: total for key, total in verdict.withheld.items() if not found.get(key)}
     withheld |= {key: queue["messages_dlx"] for key, queue in queues.items() if not pair.is_forward and queue.get("messages_dlx")}
-    return Remainder([*second.held, *(f"queue {named(key)} holds {total} delayed, unacknowledged or dead-lettered messages"
-                                      for key, total in withheld.items())],
+    return Remainder([*second.held, *verdict.unqueued,
+                      *(f"queue {named(key)} holds {total} delayed, unacknowledged or dead-lettered messages"
+                        for key, total in withheld.items())],
                      [*second.unseen, *verdict.unseen, *(f"queue {named(key)} is new" for key in _counted(pair, queues).keys() - counted)],
                      withheld.keys() & lasting_queues(queues).keys())

@@ -4,7 +4,7 @@ import typing
 import urllib.parse
 
 from ..client.api import quote
-from ..migrate.migrate_brokers import OWN_NAME, Broker, Item, Key, Rabbit, key_of, named
+from ..migrate.migrate_brokers import LINK_PREFIX, OWN_NAME, Broker, Item, Key, Rabbit, key_of, named
 from ..migrate.migrate_findings import CONFLICT, NOTE, Finding, about, risk
 from ..topology.definitions import LINK_COMPONENTS
 
@@ -16,6 +16,7 @@ SUSPENDED = {"uri": f"amqp:///{OWN_NAME}", "reconnect-delay": 86400}
 PLUGINS = {SHOVEL: "rabbitmq_shovel", UPSTREAM: "rabbitmq_federation", UPSTREAM_SET: "rabbitmq_federation"}
 WARREN_KEYS = {"rate-limit", "paused", "dest-add-deduplication", "dest-discard-unroutable", "dest-await-consumer", "dest-preserve",
                "src-declarations", "dest-declarations"}
+PROBE = f"{LINK_PREFIX}probe"
 LOCAL_USER = "none"     # of a local end on RabbitMQ, which needs no login
 LOOPBACK = {"localhost", "127.0.0.1", "::1"}
 DEFAULT_PORTS = {"amqp": 5672, "amqps": 5671}
@@ -36,6 +37,8 @@ def move_of(source: Broker, rabbit: Rabbit) -> Move:
                  for host in (*LOOPBACK, source.api.host, one.get("ip_address"), str(one.get("node")).partition("@")[2]) if host}
     if source is rabbit:
         addresses |= set(map(_address_of, rabbit.addresses))
+        if not listeners:   # They are part of its statistics.
+            addresses |= {(host, port) for _, port in addresses for host in LOOPBACK}
     return Move(source is rabbit, rabbit.api.get("/api/cluster-name")["name"], addresses)
 
 
@@ -44,7 +47,7 @@ def links_of(broker: Broker) -> list[Item]:
     if not any(one["component"] in LINK_COMPONENTS for one in broker.listing("/api/parameters")):
         return []
     return [one for one in broker.api.get("/api/definitions")["parameters"]
-            if one["component"] in LINK_COMPONENTS and broker.covers(one["vhost"])]
+            if one["component"] in LINK_COMPONENTS and broker.covers(one["vhost"]) and one["name"] != PROBE]
 
 
 def identity(link: Item) -> tuple[str, str, str]:
@@ -77,6 +80,17 @@ def translate(link: Item, move: Move) -> Item:
     elif link["component"] == UPSTREAM:
         value.pop(DOWNSTREAM_NAME, None)
     return {"component": link["component"], "vhost": link["vhost"], "name": link["name"], "value": value}
+
+
+def inert(link: Item) -> Item:
+    """Returns a copy under another name that RabbitMQ validates like the link, but that can connect to nothing."""
+    value = {key: SUSPENDED["uri"] if key in URI_KEYS else given for key, given in link["value"].items()}
+    return {**link, "name": PROBE, "value": value}
+
+
+def can_be_inert(link: Item) -> bool:
+    """An AMQP 1.0 end needs a host."""
+    return link["component"] != UPSTREAM_SET and not any(_is_amqp10(link, key) for key in URI_KEYS)
 
 
 def find(source: Broker, target: Broker, rabbit: Rabbit, plugins: set[str] | None) -> tuple[list[Item], list[Finding]]:
@@ -168,9 +182,9 @@ def _names_itself(link: Item, key: str, move: Move) -> bool:
 
 
 def _vhost_of(uri: str, link: Item) -> str:
-    """A URI without a path means the link's own vhost."""
+    """A URI without a path means an upstream's own vhost, but for a shovel the default vhost."""
     _, slash, path = uri.partition("://")[2].partition("?")[0].rpartition("@")[2].partition("/")
-    return urllib.parse.unquote(path) if slash and path else str(link["vhost"])
+    return urllib.parse.unquote(path) if slash and path else "/" if link["component"] == SHOVEL else str(link["vhost"])
 
 
 def _localized(uri: str, link: Item, move: Move) -> str:

@@ -10,12 +10,14 @@ import json
 import pathlib
 import time
 
+from ..cli.outcome import Refused
 from ..cli.private_file import write_private
 from ..cli.state_folder import state_folder
 from ..client.api import path_of
 from ..migrate.migrate_brokers import Broker, Item, named
 from ..migrate.migrate_state import COMPONENT, name_for
 from . import link_plan
+from .journal import Stopped
 from .link_plan import SHOVEL, SUSPENDED, UPSTREAM, UPSTREAM_SET, identity, is_suspended, links_of
 from .pair import Pair
 
@@ -23,6 +25,27 @@ RECORD = "link"             # The name of a link's record begins with it.
 LIMITS = "limits of links"  # the record of the connection limits that _refuse_connections() has replaced
 TRACKING_S = 0.5            # for RabbitMQ to list a connection that it has just admitted
 START_ORDER = (UPSTREAM_SET, UPSTREAM, SHOVEL)  # A new set would restart the links of its upstreams.
+
+
+def probe(pair: Pair) -> None:
+    """Raises Stopped if RabbitMQ would refuse a link that returns to it. It has no dry run, and each release knows other keys."""
+    links = [] if pair.is_forward else list(filter(link_plan.can_be_inert, links_of(pair.warren)))
+    for link in links:
+        copy = link_plan.inert(link_plan.translate(link, link_plan.Move(False, "")))
+        try:
+            _put(pair.rabbit, copy)
+        except Refused as refused:
+            if refused.status >= 500:
+                raise
+            raise Stopped(f"RabbitMQ refuses the {link_plan.label(link)}; change or delete it in Warren: {refused.text.strip()}") from None
+        finally:
+            _delete(pair.rabbit, copy)
+
+
+def unmoved(pair: Pair) -> list[str]:
+    """Describes the links that hand_over() has yet to start on the target, or to delete on the source."""
+    links = [*(record[pair.source.title] for record in _saved(pair).values()), *links_of(pair.source)]
+    return sorted({f"the {link_plan.label(one)} has not moved; warrenctl migrate finish moves it" for one in links})
 
 
 def stop(pair: Pair) -> None:
@@ -154,8 +177,9 @@ def _delete(broker: Broker, link: Item) -> None:
 
 
 def _saved(pair: Pair) -> dict[str, Item]:
-    """Reads each record by itself, because a listing hides the passwords."""
-    return {name: pair.store.read(name) for name in pair.store.listing() if name.startswith(f"{RECORD} ")}
+    """Leaves out the vhosts of an earlier cut-over. It reads each record by itself, because a listing hides the passwords."""
+    return {name: pair.store.read(name) for name, record in pair.store.listing().items()
+            if name.startswith(f"{RECORD} ") and pair.source.covers(record[pair.source.title]["vhost"])}
 
 
 def _forget(pair: Pair, saved: dict[str, Item]) -> None:

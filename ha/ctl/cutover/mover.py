@@ -23,7 +23,8 @@ STATUS_AGE_S = 2.0      # after which a shovel's status shows what it has done
 
 
 def await_nodes(pair: Pair) -> None:
-    pair.wait(lambda: ["a node of RabbitMQ is down or cut off; start it, or remove it from its cluster"] if pair.rabbit.outage() else [])
+    text = "a node of RabbitMQ is down or cut off; start it, or remove it from its cluster"
+    pair.wait(lambda: [text] if pair.rabbit.has_outage() else [])
 
 
 def unrecovered(pair: Pair, keys: typing.Collection[Key]) -> list[str]:

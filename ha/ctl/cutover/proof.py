@@ -1,14 +1,17 @@
-"""Shows that RabbitMQ holds nothing, from figures that do not depend on each other. What it does not report is never zero.
+"""Shows that the source holds nothing, from figures that do not depend on each other. What it does not report is never zero.
 
 | Claim | First source | Second source |
 | A queue is empty | queue.declare | its total, which includes unacknowledged, delayed and dead-lettered messages |
 | No client is left | the connections of each user | the count of all connections, and the consumers of each queue |
-| A stream is copied | the chunks that its leader delivers | the length that its leader reports |"""
+| A stream is copied | the chunks that its leader delivers | the length that its leader reports |
+
+That is RabbitMQ. For Warren, the first sources are its counts, and the second one is a search that finds no message."""
 
 import time
 import typing
 
-from ..migrate.migrate_brokers import Item, Key, Rabbit, is_stream, named
+from ..client.api import path_of
+from ..migrate.migrate_brokers import Broker, Item, Key, Rabbit, is_stream, named
 from ..migrate.migrate_findings import Finding, risk
 from ..migrate.migrate_limits import STATISTICS_AGE_S
 from ..migrate.migrate_stream_client import LAST, reading
@@ -17,11 +20,14 @@ from ..migrate.migrate_streams import ROUND_CHUNKS
 NEWEST_TESTED = (4, 3, 6)
 REPORT_S = 6.0      # The leader of a quorum queue or a stream reports its total every 5 seconds. Until then, RabbitMQ shows 0.
 POLL_S = 0.5
+HALF_ADVICE = "; return with --no-back to end their transactions, or leave them behind with --accept leftovers"
+UNDELIVERED = ["ready", "unacked", "retry", "forwarding", "arriving", "delayed", "half", "unrouted"]    # states of Warren's messages
 
 
 class Verdict(typing.NamedTuple):
     withheld: dict[Key, int]    # the totals of the queues that are not empty
-    unseen: list[str]           # what RabbitMQ has not shown
+    unseen: list[str]           # what the source has not shown
+    unqueued: list[str] = []    # describes the messages that are in no queue
 
 
 def risks(version: str, has_statistics: bool) -> list[Finding]:
@@ -67,6 +73,26 @@ def judge(keys: typing.Iterable[Key], before: dict[Key, Item], after: dict[Key, 
             verdict.unseen.append(f"stream {named(key)} delivers {lengths[key]} entries, but its leader reports {total}")
         elif key not in lengths and total:
             verdict.withheld[key] = total
+    return verdict
+
+
+def search(warren: Broker, ignored: typing.Container[Key], states: list[str]) -> Verdict:
+    """Looks for messages in these `states`, apart from those of the `ignored` queues. It stops at the first ones of each vhost."""
+    verdict = Verdict({}, [], [])
+    for vhost in warren.vhost_names():
+        request: Item = {"states": states, "count": 100, "truncate": 0}
+        while True:
+            reply = warren.api.post(path_of("messages", vhost, "search"), request)
+            found = [one for one in reply["messages"] if (vhost, one.get("queue")) not in ignored]
+            verdict.unseen.extend(f"Warren could not search a part of vhost '{vhost}': {one['reason']}" for one in reply["skipped"]
+                                  if (vhost, one.get("queue")) not in ignored)
+            verdict.unqueued.extend({f"vhost '{vhost}' has {one['state']} messages" + (HALF_ADVICE if one["state"] == "half" else "")
+                                     for one in found if not one.get("queue")})
+            for key in ((vhost, one["queue"]) for one in found if one.get("queue")):
+                verdict.withheld[key] = verdict.withheld.get(key, 0) + 1
+            if found or reply["next"] is None:
+                break
+            request["cursor"] = reply["next"]
     return verdict
 
 

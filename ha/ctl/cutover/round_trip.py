@@ -57,6 +57,15 @@ def discard_exchanges(pair: Pair) -> None:
             pair.rabbit.api.find_and_delete(path_of("exchanges", *key))
 
 
+def about_exchanges(pair: Pair) -> list[str]:
+    """Explains those that stay on RabbitMQ. Without them, it would drop the retries of the returned messages."""
+    with contextlib.suppress(Failure):
+        if count := len(_exchanges_of(pair.rabbit)):
+            return [f"Returned messages name {count} exchanges {RETURN_PREFIX}* on RabbitMQ, to which consumers can publish retries. Leave "
+                    "them there; each is deleted with its queue, or by the next cut-over."]
+    return []
+
+
 def _exchanges_of(broker: Broker) -> list[Key]:
     return [key_of(one) for one in broker.listing("/api/exchanges?disable_stats=true&columns=name,vhost")
             if one["name"].startswith(RETURN_PREFIX)]

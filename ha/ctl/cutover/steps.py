@@ -8,11 +8,13 @@ from ..cli.outcome import Failure, Refused
 from ..migrate import migrate_limits, migrate_link
 from ..migrate.migrate_brokers import Item, Key, is_stream, named, setting_of
 from ..migrate.migrate_findings import CONFLICT, RISK, Finding, refuse, risk
+from ..migrate.migrate_state import Recollection
 from . import checks, drain, fence, links, round_trip, shovels, streams, topology
 from .journal import Stopped
 from .mover import Mover, await_nodes
 from .pair import DOWN, POLL_S, Pair, certain_counts, counts, lasting_queues, streams_among
 from .switch import Switch
+from .watchdog import outlive_terminal
 
 STEPS = PREPARE, CLOSE, COPY, MOVE, SWITCH, DRAIN, DONE = "prepare", "close", "copy", "move", "switch", "drain", "done"
 ABORT_STEPS = GATHER, RETURN, REOPEN, ABORTED = "gather", "return", "reopen", "aborted"
@@ -53,6 +55,7 @@ class Cutover:
         self.switch = Switch(pair.call, self.state["switch"])
         self.remainder: list[str] = []
         self.unseen: list[str] = []
+        self.has_prepared = False   # This command has begun the pause, and so has written all that a reopening needs.
 
     def run(self) -> None:
         """Continues until the cut-over is done or aborted, or only scheduled messages are left."""
@@ -68,9 +71,11 @@ class Cutover:
                  REOPEN: (self.reopen, f"reopening {source}")}
         while self.state["step"] in table and not self.remainder:
             step, text = table[self.state["step"]]
-            self.announce(f"{self.state['step']}: {text}")
+            if self.state["step"] in (SWITCH, *ABORT_STEPS):
+                outlive_terminal()
             is_watched = self.state["step"] in (*UNDOABLE, *ABORT_STEPS) and self.state.get("is_paused")
             with self.pair.watchdog.armed() if is_watched else contextlib.nullcontext():
+                self.announce(f"{self.state['step']}: {text}")
                 self._repeat(step)
 
     def _repeat(self, step: typing.Callable[[], str]) -> None:
@@ -116,6 +121,7 @@ class Cutover:
         queues = self._copy_definitions()
         pair.grant()
         self._probe()
+        links.probe(pair)
         streams.copy(pair, streams_among(queues))
         if self.state["is_whole"] and not self.state["reverses"] and (new := fence.other_vhosts(pair)):
             self._widen([*pair.vhosts, *new])
@@ -129,6 +135,7 @@ class Cutover:
         drain.note_unread(pair)
         self.journal.record(overtakes=plan.pause_s > self.state["max_pause_s"], closed_at=time.time(), is_paused=True,
                             idle_servers=self.switch.idle_servers(pair.source))
+        self.has_prepared = True
         return CLOSE
 
     def _widen(self, vhosts: list[str]) -> None:
@@ -213,12 +220,12 @@ class Cutover:
                       self.state["accepted"], "The clients were not switched.")
 
     def lead_to_target(self) -> str:
+        """It asks nothing of the source, which must not keep the clients waiting now that no abort can follow."""
         pair = self.pair
         shovels.stop(pair, shovels.MOVE)
         if not pair.is_forward:
             fence.restore_limits(pair)
-        with contextlib.suppress(Failure):  # The clients must not wait for this. The next step repeats it.
-            links.hand_over(pair)
+        self.switch.close(pair.source)  # A reload of HAProxy has undone it.
         self.switch.lead_to(pair.target, pair.call.timeout)
         self.journal.record(earlier_vhosts=(self.state.get("draining") or {}).get("vhosts", self.state.get("earlier_vhosts", [])))
         self._widen(self.journal.all_vhosts())
@@ -274,6 +281,18 @@ class Cutover:
         if pair.is_forward:
             streams.discard_copies(pair)
         return ABORTED
+
+    def can_reopen_alone(self) -> bool:
+        """Returns True if RabbitMQ can be reopened without Warren, because no shovel there can have taken a message or take one later."""
+        return self.pair.is_forward and self.has_prepared and not self.state.get("has_started_shovels")
+
+    def reopen_alone(self) -> None:
+        """The journal in Warren keeps its step, from which the operator can still continue or abort."""
+        self.pair.rabbit.api.connection.close()     # A request may have been interrupted.
+        self.pair.store = self.journal.store = Recollection(self.journal.store)
+        self.journal.claim()
+        self._open_source()
+        links.restart(self.pair)
 
     def _stop_shovels(self) -> None:
         """The drain of other vhosts continues."""
@@ -333,6 +352,6 @@ class Cutover:
             self.journal.write_list(fence.PERMISSIONS, closed)
             self.journal.record(**self.state["draining"], draining=None, lengths=lengths_of_drain(self.state))
             return ["The drain of the other vhosts continues."]
-        advice = pair.delete_users()
+        advice = [*round_trip.about_exchanges(pair), *pair.delete_users()]
         pair.store.destroy()
         return advice

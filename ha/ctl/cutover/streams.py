@@ -37,12 +37,22 @@ def copy(pair: Pair, keys: list[Key]) -> None:
 
 def backlog(pair: Pair, key: Key, listed: Item) -> int:
     """Returns the messages of the source's stream that the target lacks."""
-    return _copy_of(pair, key).backlog(pair.rabbit, listed).messages if pair.is_forward else _unreturned(pair, key, listed)
+    return _copy_of(pair, key).backlog(pair.rabbit, listed) if pair.is_forward else _unreturned(pair, key, listed)
 
 
 def _unreturned(pair: Pair, key: Key, listed: Item) -> int:
     returned = migrate_streams.tracking(pair.warren.api, key)["offsets"].get(OWN_NAME, -1)
     return int(max(min(listed["next_offset"] - 1 - returned, listed["messages"]), 0))
+
+
+def unreturned_by_reading(pair: Pair, keys: list[Key]) -> list[str]:
+    """The second source of the way back: describes Warren's streams that deliver a message after the last returned one."""
+    def has_more(key: Key) -> bool:
+        first = migrate_streams.tracking(pair.warren.api, key)["offsets"].get(OWN_NAME, -1) + 1
+        reply = pair.warren.api.post(path_of("queues", *key, "peek"), {"offset": first, "states": ["stream"], "count": 1, "truncate": 0})
+        return bool(reply["messages"] or reply["skipped"])
+
+    return [f"stream {named(key)} does not end with the last message that has returned" for key in keys if has_more(key)]
 
 
 def discard_copies(pair: Pair) -> None:

@@ -13,6 +13,11 @@ class Interrupted(BaseException):
     """The deadline has passed, or a signal has asked the command to exit. No step may take it for the failure of one request."""
 
 
+def outlive_terminal() -> None:
+    """Ignores SIGHUP from now on. A terminal that closes sends it twice, and nobody is left to repeat the command."""
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)
+
+
 class Watchdog:
     """Only the main thread can use it."""
 
@@ -33,7 +38,8 @@ class Watchdog:
             signal.alarm(0)
             self.is_armed = False
             for number, handler in handlers.items():
-                signal.signal(number, handler)
+                if signal.getsignal(number) != signal.SIG_IGN:
+                    signal.signal(number, handler)
 
     def feed(self) -> None:
         """Call it only for progress that cannot repeat for ever, such as a backlog that is shorter than ever before."""
@@ -41,6 +47,7 @@ class Watchdog:
             signal.setitimer(signal.ITIMER_REAL, min(self.limit_s, 2 ** 31))
 
     def _interrupt(self, number: int, _: types.FrameType | None) -> None:
+        outlive_terminal()
         reason = (f"the cut-over has made no progress for {self.limit_s:g} s" if number == signal.SIGALRM else
                   f"the command has received {signal.Signals(number).name}")
         raise Interrupted("\n  ".join([reason, *self.waiting]))

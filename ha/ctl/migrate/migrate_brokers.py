@@ -76,12 +76,6 @@ def setting_of(queue: Item, key: str) -> typing.Any:
     return next((value for value in values if value is not None), None)
 
 
-class Outage(typing.NamedTuple):
-    """A node or a vhost of RabbitMQ is down, so its listings can lack queues and bindings. In a partition, they can lack anything."""
-
-    is_partition: bool
-
-
 class Broker:
     """The part of a broker that is migrated. `vhosts` is None for all vhosts."""
 
@@ -125,10 +119,6 @@ class Broker:
         """Returns those that can hold delayed messages. Warren reports no number while an exchange's group has no leader."""
         return [one for one in self.listing("/api/exchanges?columns=name,vhost,type,messages_delayed")
                 if one.get("messages_delayed", not isinstance(self, Rabbit) and one["type"] == "x-delayed-message")]
-
-    def outage(self) -> Outage | None:
-        """Every node of Warren lists all definitions."""
-        return None
 
     def connections(self) -> list[Item]:
         return self.listing("/api/connections?columns=name,vhost,user,protocol,peer_host,client_properties")
@@ -237,12 +227,12 @@ class Rabbit(Broker):
         return (list({one["name"]: one for one in (*found, *listed) if self.covers(one.get("vhost"))}.values()),
                 max(min(total, count()) - len(found), 0))
 
-    def outage(self) -> Outage | None:
+    def has_outage(self) -> bool:
+        """Returns True if a node or a vhost is down or cut off, so that the listings can lack anything."""
         nodes = self.api.get("/api/nodes?columns=name,running,partitions")
         states = {state for vhost in self.api.get("/api/vhosts?columns=name,cluster_state") if self.covers(vhost["name"])
                   for state in (vhost.get("cluster_state") or {}).values()}
-        is_partition = any(node.get("partitions") for node in nodes)
-        return Outage(is_partition) if is_partition or states - {"running"} or not all(node.get("running") for node in nodes) else None
+        return bool(states - {"running"}) or any(node.get("partitions") or not node.get("running") for node in nodes)
 
     def find_ports(self) -> None:
         """Fills in the ports that the user has not given. They use TLS if the management API does, and RabbitMQ offers it."""
@@ -377,7 +367,7 @@ class Rabbit(Broker):
 
     def _down_queues(self) -> set[Key]:
         """RabbitMQ 4 takes a minute to refuse the count of a classic queue whose node is down."""
-        queues = self.listing("/api/queues?columns=name,vhost,type,state") if self.outage() else []
+        queues = self.listing("/api/queues?columns=name,vhost,type,state") if self.has_outage() else []
         return {key_of(queue) for queue in queues if (queue.get("type"), queue.get("state")) == ("classic", "down")}
 
     def _count_in(self, vhost: str, names: list[str]) -> typing.Iterator[tuple[Key, tuple[int, int]]]:

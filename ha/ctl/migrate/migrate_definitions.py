@@ -2,7 +2,7 @@
 
 import typing
 
-from ..topology.definitions import LINK_COMPONENTS, ORDER, identity, needs_one_of
+from ..topology.definitions import LINK_COMPONENTS, ORDER, needs_one_of
 from .migrate_brokers import OWN_NAME, Broker, Item, Key, is_temporary, key_of
 from .migrate_entries import Entry
 
@@ -54,15 +54,6 @@ def without(document: Item, absent: set[tuple[str, str, str]]) -> Item:
     result = {**document, "bindings": [binding for binding in document["bindings"] if not needs_one_of(absent, binding)]}
     for kind in ("queues", "exchanges"):
         result[kind] = [entry for entry in document[kind] if (entry["vhost"], kind[:-1], entry["name"]) not in absent]
-    return result
-
-
-def missing(document: Item, present: Item, kinds: typing.Collection[str] = ORDER) -> Item:
-    """Returns the part of `document` that `present` lacks. Copying only that keeps the changes that were made on the target."""
-    result = {key: document[key] for key in VERSION_KEYS if key in document}
-    for kind in ORDER:
-        known = {identity(kind, entry) for entry in present.get(kind) or []}
-        result[kind] = [entry for entry in document.get(kind, []) if kind in kinds and identity(kind, entry) not in known]
     return result
 
 

@@ -125,12 +125,6 @@ def _is_quorum_of_4(queue: Item) -> bool:
     return queue.get("type") == "quorum" and not (queue.get("rabbitmq_defaults") or "3.").startswith("3.")
 
 
-def may_hold_dead_letters(queue: Item) -> bool:
-    """Returns True if the queue is set to keep each dead letter until another queue has taken it, or if that is unknown."""
-    strategies = setting_of(queue, "dead-letter-strategy"), (queue.get(POLICY) or {}).get("dead-letter-strategy")
-    return queue.get("type") == "quorum" and (POLICY not in queue or "at-least-once" in strategies)
-
-
 def _keeps_dead_letters(queue: Item) -> bool:
     return setting_of(queue, "dead-letter-exchange") is not None and setting_of(queue, "dead-letter-strategy") == "at-least-once" and \
         not drops_head(queue)

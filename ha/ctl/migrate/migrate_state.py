@@ -27,6 +27,7 @@ def name_for(*parts: str) -> str:
 class Store:
     def __init__(self, call: Call) -> None:
         self.call = call
+        self.written: dict[str, Item] = {}  # the records that this command has stored
 
     def create(self) -> None:
         """An import gives the importing user no permissions in the new vhost."""
@@ -47,6 +48,7 @@ class Store:
         if values:
             definitions.send(self.call, {"parameters": [{"vhost": OWN_NAME, "component": component, "name": name, "value": value}
                                                         for name, value in values.items()]})
+            self.written.update(values if component == COMPONENT else {})
 
     def listing(self, component: str = COMPONENT) -> dict[str, Item]:
         """The values have *** in place of passwords."""
@@ -54,6 +56,30 @@ class Store:
 
     def delete(self, name: str, component: str) -> None:
         self.call.api.find_and_delete(path_of("parameters", component, OWN_NAME, name))
+        self.written.pop(name, None)
+
+
+class Recollection(Store):
+    """Stands in for a store that is unavailable. It has only the records that this command has written there."""
+
+    def __init__(self, store: Store) -> None:
+        super().__init__(store.call)
+        self.written = dict(store.written)
+
+    def create(self) -> None:
+        """It needs no vhost."""
+
+    def read(self, name: str, component: str = COMPONENT) -> typing.Any:
+        return self.written.get(name)
+
+    def write(self, values: dict[str, Item], component: str = COMPONENT) -> None:
+        self.written.update(values)
+
+    def listing(self, component: str = COMPONENT) -> dict[str, Item]:
+        return dict(self.written)
+
+    def delete(self, name: str, component: str) -> None:
+        self.written.pop(name, None)
 
 
 def has_bridge(call: Call) -> bool:

@@ -47,13 +47,6 @@ def examine(api: Api, key: Key, offset: int) -> Item:
     return dict(api.post(path_of("queues", *key, "actions"), question))
 
 
-class Backlog(typing.NamedTuple):
-    """What is still to be copied from RabbitMQ's stream."""
-
-    messages: int
-    has_offsets: bool   # Consumers have stored offsets that are not translated yet.
-
-
 class StreamCopy:
     def __init__(self, api: Api, store: Store, key: Key, progress: Progress) -> None:
         self.api, self.store, self.key, self.progress = api, store, key, progress
@@ -79,17 +72,17 @@ class StreamCopy:
         if self.state["exact"]:
             self.mark_copied()
 
-    def backlog(self, rabbit: Rabbit, listed: Item) -> Backlog:
-        """Reads RabbitMQ's stream, so an empty backlog is certain. A long one is estimated from the statistics in `listed`."""
+    def backlog(self, rabbit: Rabbit, listed: Item) -> int:
+        """Returns the messages to copy. It reads RabbitMQ's stream, so 0 is certain. A long backlog is estimated from `listed`."""
         anchor = self.state["anchor"] if self._stored() >= self.state["copied"] else None
         with reading(rabbit, self.key) as reader:
             start = anchor[0] if anchor and self._has_anchor(reader) else None
-            read = [(chunk.offset, chunk.messages, bool(chunk.stored_offsets)) for chunk in reader.chunks(start, COUNTED_CHUNKS)]
-        count = sum(messages for _, messages, _ in read) - (0 if start is None else self.state["copied"] - self.state["before"])
+            read = [(chunk.offset, chunk.messages) for chunk in reader.chunks(start, COUNTED_CHUNKS)]
+        count = sum(messages for _, messages in read) - (0 if start is None else self.state["copied"] - self.state["before"])
         if len(read) == COUNTED_CHUNKS:
             committed = listed.get("committed_offset")
             count += max(committed - read[-1][0] if isinstance(committed, int) else 0, 1)
-        return Backlog(count, bool(self.state["offsets"]) or any(has_offsets for offset, _, has_offsets in read if offset != start))
+        return int(count)
 
     def published_in_warren(self, listed: Item) -> int:
         """Returns how many messages of Warren's stream, which `listed` describes, are neither copies nor returned to RabbitMQ."""
