@@ -14,6 +14,12 @@ bool migration_holds_queue(const struct topology *t, struct slice name)
     return split_begins(name, MIGRATION_VHOST ".") && topology_has_vhost(t, slice_str(MIGRATION_VHOST));
 }
 
+bool migration_places_queue(const struct topology *t, struct slice name)
+{
+    if (topology_level(t) >= LEVEL_OF_VERSION_1_3) return migration_holds_queue(t, name);
+    return slice_is(name, MIGRATION_VHOST ".history") || slice_is(name, MIGRATION_VHOST ".outbox");
+}
+
 void migration_keep_messages(const struct topology *t, const struct queue_record *queue, struct queue_settings *settings)
 {
     if (may_have_kept_backlog(t, queue)) settings->auto_delete = false;

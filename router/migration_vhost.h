@@ -18,6 +18,9 @@ bool migration_holds_queue(const struct topology *t, struct slice name);
 /* Removes from `settings` whatever would delete messages that a bridge has left in `queue`. */
 void migration_keep_messages(const struct topology *t, const struct queue_record *queue, struct queue_settings *settings);
 
+/* Returns whether the queue's replicas are chosen without policies. That is replicated, so an older rule holds before level 16. */
+bool migration_places_queue(const struct topology *t, struct slice name);
+
 struct registry_item;
 /* Returns whether the functions above may decide otherwise when this item is created or removed. */
 bool migration_depends_on(const struct registry_item *item);

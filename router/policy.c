@@ -237,7 +237,7 @@ void policy_withhold_twins(struct topology *t)
     policy_index_visit_vhosts(t, REGISTRY_OPERATOR_POLICY, withhold_twins);
 }
 
-void policy_of_queue(const struct topology *t, const struct queue_record *queue, struct policy_match *m)
+static void match_queue(const struct topology *t, const struct queue_record *queue, bool is_exempt, struct policy_match *m)
 {
     struct table_value type;
     enum policy_target target = CLASSIC_QUEUES;
@@ -245,8 +245,18 @@ void policy_of_queue(const struct topology *t, const struct queue_record *queue,
         if (slice_is(type.bytes, "quorum")) target = QUORUM_QUEUES;
         if (slice_is(type.bytes, "stream")) target = STREAMS;
     }
-    if (topology_is_reply_queue(queue->name) || migration_holds_queue(t, queue->name)) *m = (struct policy_match){0};
+    if (topology_is_reply_queue(queue->name) || is_exempt) *m = (struct policy_match){0};
     else match(t, queue->vhost, queue->name, target, queue, m);
+}
+
+void policy_of_queue(const struct topology *t, const struct queue_record *queue, struct policy_match *m)
+{
+    match_queue(t, queue, migration_holds_queue(t, queue->name), m);
+}
+
+void policy_of_replicas(const struct topology *t, const struct queue_record *queue, struct policy_match *m)
+{
+    match_queue(t, queue, migration_places_queue(t, queue->name), m);
 }
 
 void policy_of_exchange(const struct topology *t, const struct exchange *exchange, struct policy_match *m)

@@ -89,7 +89,7 @@ void replica_wish_of_queue(const struct topology *t, const struct queue_record *
     wish->logs = queue_arguments_of_log(queue->arguments);
     struct policy_match policy = {0};
     if (registry_count(t, REGISTRY_POLICY) + registry_count(t, REGISTRY_OPERATOR_POLICY) > 0)
-        policy_of_queue(t, queue, &policy);
+        policy_of_replicas(t, queue, &policy);
     else if (!queue->arguments.size) return;
     of_arguments(queue->arguments, &policy, wish);
     if (!wish->count) of_ha_mode(t, &policy, wish);

@@ -16,6 +16,7 @@ struct choices;
 struct route;
 struct route_query;
 struct policy_index;
+struct policy_match;
 struct queue_changes;
 struct registry_changes;
 
@@ -210,6 +211,8 @@ void registry_clear(struct topology *t, const struct topology_command *c, bool c
 void registry_seed(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);
 
 /* policy.c */
+/* Like policy_of_queue(), for the choice of the queue's Raft group. */
+void policy_of_replicas(const struct topology *t, const struct queue_record *queue, struct policy_match *m);
 /* Returns the name of the exchange's alternate, or an empty one. It is computed when a route needs it. */
 struct slice policy_alternate_of(struct topology *t, struct exchange_record *x);
 void policy_changed(struct topology *t);           /* The settings of any queue may have changed. */

@@ -271,6 +271,22 @@ static void a_change_concerns_only_its_own_queues(void **state)
     definitions_close(&d);
 }
 
+static void a_bridge_queue_is_placed_as_version_1_2_does_until_the_upgrade(void **state)
+{
+    (void)state;
+    struct definitions d = definitions_open(2);
+    struct topology_command proxy = queue_of(MIGRATION_VHOST ".queue.a"), outbox = queue_of(MIGRATION_VHOST ".outbox");
+    struct slice policy = S("{\"apply-to\":\"all\",\"definition\":{\"member-placement-tag\":\"rack\"},\"pattern\":\"\",\"priority\":0}");
+    assert_int_equal(topology_level(d.topology), LEVEL_OF_VERSION_1_2);
+    definitions_apply(&d, registry_set_command(REGISTRY_POLICY, S("/"), S("p"), S(""), policy));
+    assert_true(change(d.topology, outbox).group <= RANDOM_GROUPS);
+    definitions_apply(&d, registry_set_command(REGISTRY_VHOST, S(""), S(MIGRATION_VHOST), S(""), S("{}")));
+    assert_true(change(d.topology, proxy).group > RANDOM_GROUPS);
+    definitions_raise_level(&d, LEVEL_OF_VERSION_1_3);
+    assert_true(change(d.topology, queue_of(MIGRATION_VHOST ".queue.b")).group <= RANDOM_GROUPS);
+    definitions_close(&d);
+}
+
 static void print_change(void *text, enum registry_kind kind, struct slice vhost, struct slice name)
 {
     buf_printf(text, "%s:%.*s:%.*s ", registry_kind_word(kind), (int)vhost.size, (const char *)vhost.data, (int)name.size,
@@ -311,6 +327,7 @@ int main(void)
         cmocka_unit_test(replicated_state_follows_the_plain_rules),
         cmocka_unit_test(a_narrow_walk_equals_the_filtered_one_while_things_change),
         cmocka_unit_test(a_change_concerns_only_its_own_queues),
+        cmocka_unit_test(a_bridge_queue_is_placed_as_version_1_2_does_until_the_upgrade),
         cmocka_unit_test(changes_of_the_registry_are_all_told_or_none),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
