@@ -164,12 +164,14 @@ void quota_apply(struct broker_connection *c)
     if (c->quota_changed && c->touched_arg) c->quota_changed(c->touched_arg);
 }
 
-static void add_report(struct quotas *q, const struct group_report *report)
+/* Adds to the usage of all vhosts, or of `only` unless that is NULL. */
+static void add_report(struct quotas *q, const struct group_report *report, struct vhost_usage *only)
 {
     for (struct reader r = reader_of(buf_slice(&report->bytes)); reader_left(&r) && !r.failed;) {
         struct slice name = reader_counted(&r);
         uint64_t bytes = reader_varint(&r);
-        struct vhost_usage *v = r.failed ? NULL : map_str_get(&q->by_name, name);
+        if (r.failed || (only && !slice_equal(name, buf_slice(&only->name)))) continue;
+        struct vhost_usage *v = map_str_get(&q->by_name, name);
         if (v) v->usage.used_bytes += bytes;
     }
 }
@@ -201,14 +203,19 @@ static void log_change(struct broker *b, struct vhost_usage *v)
     else broker_note(b, 2, "vhost quota_cleared vhost=\"%.*s\"", (int)v->name.size, (const char *)v->name.data);
 }
 
+static void add_reports(const struct broker *b, struct quotas *q, struct vhost_usage *only)
+{
+    for (uint32_t group = 1; group < b->params.group_count; group++)
+        if (b->now_ms - q->reports[group].heard_ms < REPORT_VALID_MS) add_report(q, &q->reports[group], only);
+}
+
 static void compare_with_limits(struct broker *b, struct quotas *q)
 {
     bool has_changed = false;
     q->has_news = false;
     q->count_holds_at_ms = 0;
     LIST_FOR(&q->vhosts, link) LIST_ITEM(link, struct vhost_usage, link)->usage.used_bytes = 0;
-    for (uint32_t group = 1; group < b->params.group_count; group++)
-        if (b->now_ms - q->reports[group].heard_ms < REPORT_VALID_MS) add_report(q, &q->reports[group]);
+    add_reports(b, q, NULL);
     LIST_FOR(&q->vhosts, link) {
         struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
         struct quota_usage *u = &v->usage;
@@ -245,18 +252,22 @@ static void follow_limit(struct broker *b, struct vhost_usage *v)
 {
     const struct topology *t = b->params.topology;
     struct quotas *q = b->ports->quotas;
-    q->has_news = true;
     q->limited_count -= v->usage.limit_bytes >= 0;
     v->usage.limit_bytes = vhost_quota(t, buf_slice(&v->name));
     q->limited_count += v->usage.limit_bytes >= 0;
     if (!topology_has_vhost(t, buf_slice(&v->name))) remove_vhost(q, v);
+    else if (v->reason || v->logged_reason || reason_for(v)) q->has_news = true;
 }
 
 static void follow_change(void *arg, enum registry_kind kind, struct slice vhost, struct slice name)
 {
     struct broker *b = arg;
     struct vhost_usage *v = kind == REGISTRY_VHOST ? find_vhost(b, name) : NULL;
-    if (kind == REGISTRY_VHOST_LIMIT && slice_is(name, VHOST_QUOTA_LIMIT)) v = add_vhost(b, b->ports->quotas, vhost);
+    if (kind == REGISTRY_VHOST_LIMIT && slice_is(name, VHOST_QUOTA_LIMIT)) {
+        bool is_new = !find_vhost(b, vhost);
+        v = add_vhost(b, b->ports->quotas, vhost);
+        if (is_new) add_reports(b, b->ports->quotas, v);
+    }
     if (v) follow_limit(b, v);
 }
 
@@ -266,12 +277,14 @@ static void follow_limits(struct broker *b, struct quotas *q)
     const struct registry_item *item;
     bool had_limits = q->limited_count; /* Otherwise a report may have overtaken the first limit. */
     if (!registry_changes_follow(t, &q->registry_version, follow_change, b)) {
+        q->has_news = true;
         for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_VHOST_LIMIT, &cursor));)
             if (slice_is(item->name, VHOST_QUOTA_LIMIT)) add_vhost(b, q, item->vhost);
         LIST_FOR_SAFE(&q->vhosts, link) follow_limit(b, LIST_ITEM(link, struct vhost_usage, link));
     }
-    for (uint32_t group = 1; had_limits && !q->limited_count && group < b->params.group_count; group++)
-        buf_clear(&q->reports[group].bytes);
+    if (!had_limits || q->limited_count) return;
+    for (uint32_t group = 1; group < b->params.group_count; group++) buf_clear(&q->reports[group].bytes);
+    q->has_news = true;
 }
 
 /* --- Holds for memory --- */

@@ -85,7 +85,6 @@ static void charge_replicas(struct broker *b, machine_finder *machine_of)
         const struct queue_machine *m = machine_of(b, group);
         struct replica_measure *part = &budget->measures[group];
         replace(&total->unacked_bytes, &part->unacked_bytes, m ? unacked_bytes(m) : 0);
-        replace(&total->holders, &part->holders, m ? queue_machine_holder_count(m) : 0);
         replace(&total->kafka_member_bytes, &part->kafka_member_bytes, m ? queue_machine_kafka_member_bytes(m) : 0);
         for (unsigned kind = 0; kind < STATE_KINDS; kind++)
             replace(&total->state_bytes[kind], &part->state_bytes[kind], m ? queue_machine_state_bytes(m, kind) : 0);
@@ -102,19 +101,23 @@ static struct queue_machine *no_machine(struct broker *b, uint32_t group)
 /* --- The verdicts --- */
 
 /* The lowest allowances of thousands of channels would exceed the memory, so together they get only the reserve. */
-static uint64_t part_of_reserve(struct broker *b)
+static uint64_t part_of_reserve(struct broker *b, machine_finder *machine_of)
 {
-    uint64_t holders = unacked_budget_of(b)->total.holders;
+    uint64_t holders = 0;
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        const struct queue_machine *m = machine_of(b, group);
+        if (m) holders += queue_machine_holder_count(m);
+    }
     return u64_max(2 * memory_account_of(b)->assured_bytes / u64_max(holders * b->params.shard_count, 1), UNACKED_BYTES);
 }
 
 /* Returns the allowance in messages, or 0 for none. */
-static uint32_t allowed_messages(struct broker *b)
+static uint32_t allowed_messages(struct broker *b, machine_finder *machine_of)
 {
     struct memory_account *account = memory_account_of(b);
     uint64_t allowance = memory_account_allowance(account, USE_UNACKED, b->now_ms);
     if (allowance == MEMORY_UNLIMITED) return 0;
-    if (allowance == account->owner_min_bytes) allowance = u64_min(allowance, part_of_reserve(b));
+    if (allowance == account->owner_min_bytes) allowance = u64_min(allowance, part_of_reserve(b, machine_of));
     uint64_t messages = allowance / UNACKED_BYTES;
     unsigned shift = 0;
     while (messages >> shift >= ROUNDED_BELOW) shift++;
@@ -123,11 +126,11 @@ static uint32_t allowed_messages(struct broker *b)
     return messages <= LIMIT_MESSAGES ? (uint32_t)messages : 0;
 }
 
-static void follow_allowance(struct broker *b)
+static void follow_allowance(struct broker *b, machine_finder *machine_of)
 {
     struct unacked_budget *budget = unacked_budget_of(b);
     bool holds_any = budget->account.held_bytes[USE_UNACKED] > 0;
-    uint32_t messages = holds_any ? allowed_messages(b) : 0;
+    uint32_t messages = holds_any ? allowed_messages(b, machine_of) : 0;
     bool rises = !messages || (budget->messages_max && messages > budget->messages_max);
     if (rises && holds_any && b->now_ms < budget->raise_at_ms) return;
     if (!rises) budget->raise_at_ms = b->now_ms + STEADY_MS;
@@ -251,7 +254,7 @@ void unacked_budget_turn(struct broker *b, machine_finder *machine_of)
     if (!runs_queues) machine_of = no_machine;
     uint32_t former_max = budget->messages_max;
     charge_replicas(b, machine_of);
-    follow_allowance(b);
+    follow_allowance(b, machine_of);
     vhost_states_check(&budget->vhosts, b, machine_of, budget->total.state_bytes);
     follow_limits(b, machine_of, budget->messages_max != former_max);
     if (budget->ports && b->now_ms >= budget->report_at_ms) report_waiting_channels(b, machine_of);
