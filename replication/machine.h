@@ -74,8 +74,8 @@ struct machine_ops {
     uint64_t (*small_bytes)(void *machine);
     /* Counts the bytes of large messages that were removed before any checkpoint had stored them. May be NULL. */
     uint64_t (*consumed_bytes)(void *machine);
-    /* Clients may wait at a follower for what it applies, as those of a stream do. NULL: none do. */
-    bool (*has_readers)(void *machine);
+    /* Counts the streams. Each stores its own copy of a message, and its readers may wait at a follower. NULL: there are none. */
+    size_t (*stream_count)(void *machine);
 
     /* Returns false if a manifest's machine part belongs to another history, whose stream segments differ from this
      * replica's although they have the same numbers. NULL: there is only one history. */

@@ -4,6 +4,7 @@
 #include "replication/group/cut.h"
 #include "replication/group/group_internal.h"
 #include "replication/group/space.h"
+#include "replication/log/room.h"
 #include "replication/store/transfer.h"
 #include "replication/store/damage.h"
 #include "replication/store/run.h"
@@ -14,10 +15,13 @@
 static uint64_t wanted_from(const struct group *g, uint64_t first_index)
 {
     uint64_t from = snapshot_wanted_from(g);
+    /* A few entries of an idle group keep every later file of the shard's log. */
+    bool waits_for_stuck = log_group_reach(g->params.log, g->params.id) < catch_up_bytes(g, g->urgent);
     for (uint32_t i = 0; g->leading && i < g->member_count; i++) {
         uint8_t node = g->members[i].node;
         uint64_t match = core_match_index(g->core, node);
         bool follows = node != g->params.node && match >= first_index && !space_peer_is_absent(g, node);
+        if (!waits_for_stuck && space_peer_is_stuck(g, node)) continue;
         if (follows && match < from && g->params.io->connected(g->params.io->self, node)) from = match;
     }
     return from >= first_index ? from : UINT64_MAX;
@@ -44,6 +48,14 @@ uint64_t catch_up_bytes(const struct group *g, bool urgent)
     return urgent ? trailing_bytes(g) : GROUP_CATCH_UP_BYTES;
 }
 
+/* Entries for replicas that are behind get as much of this disk as of theirs. Until then the alarm holds the publishers back, so
+ * that a snapshot transfer can end before the entries after it are gone. */
+static bool has_space_to_keep(const struct group *g, uint64_t index)
+{
+    const struct group_io *io = g->params.io;
+    return !log_needs_space_of_entry(g->params.log, g->params.id, index) || !io->catch_up_space || io->catch_up_space(io->self, false);
+}
+
 /* Where the log may end for those who are on their way back: not if that is too far. A replica that is left behind so gets
  * another checkpoint, of which it has most. */
 static uint64_t keep_if_near(const struct group *g, uint64_t from, uint64_t wanted)
@@ -51,7 +63,7 @@ static uint64_t keep_if_near(const struct group *g, uint64_t from, uint64_t want
     uint64_t bytes = 0, at = from;
     while (at > wanted && from - at < GROUP_CATCH_UP_ENTRIES && bytes < catch_up_bytes(g, g->urgent))
         bytes += log_entry_size(g->params.log, g->params.id, --at);
-    return at <= wanted && at < from ? at : from;
+    return at <= wanted && at < from && has_space_to_keep(g, at) ? at : from;
 }
 
 /* A standby or an archive that is left behind copies everything again. Their owner bounds the bytes that they keep. */
@@ -81,7 +93,8 @@ static uint64_t keep_from(const struct group *g, uint64_t index)
     uint64_t bytes_max = trailing_bytes(g);
     uint32_t entries_max = g->params.trailing_entries ? g->params.trailing_entries : GROUP_TRAILING_ENTRIES;
     if (g->relieving) return keep_for_others(g, from - is_left_behind(g, state.first_index), state.first_index);
-    while (from > state.first_index && index + 1 - from < entries_max && bytes < bytes_max)
+    while (from > state.first_index && index + 1 - from < entries_max && bytes < bytes_max &&
+           !log_needs_space_of_entry(g->params.log, g->params.id, from - 1))
         bytes += log_entry_size(g->params.log, g->params.id, --from);
     return keep_for_others(g, from, state.first_index);
 }
@@ -218,24 +231,25 @@ int group_checkpoint(struct group *g)
     return 0;
 }
 
-void group_relieve(struct group *g, bool urgent)
+bool group_relieve(struct group *g, bool urgent)
 {
-    if (g->checkpoint_running || g->now_ms < g->checkpoint_again_ms || g->params.rebuilds) return;
+    if (g->checkpoint_running || g->now_ms < g->checkpoint_again_ms || g->params.rebuilds) return false;
     struct log_group_state state;
     log_group_state(g->params.log, g->params.id, &state);
     group_wake(g);
     g->urgent = urgent;
     bool needed = keep_for_others(g, g->applied + 1, state.first_index) <= state.first_index;
-    if (needed && state.first_index < state.last_index) return;
+    if (needed && state.first_index < state.last_index) return false;
     if (!needed && g->applied > g->snapshot_index) {
         g->relieving = group_checkpoint(g) == 0;
-        return;
+        return g->relieving;
     }
     /* Only what the last checkpoint left for brief absences holds the log, or the last entry, which stays until there is
      * another one: an entry that says nothing makes room for the next checkpoint. The leader's own log may need none. */
     uint8_t leader = core_leader(g->core);
     if (leader && leader != g->params.node) snapshot_ask_for_barrier(g, leader);
     else checkpoint_barrier(g);
+    return false;
 }
 
 void group_request_checkpoint(struct group *g)

@@ -116,7 +116,9 @@ struct group_io {
     /* Returns how many replicas the group's placement has, without a witness. May be NULL. */
     uint32_t (*placed_replicas)(void *self, uint32_t group);
     /* Returns the bytes that the node's disk has for entries that have reserved none (space.h). NULL: any number. */
-    uint64_t (*catch_up_space)(void *self);
+    uint64_t (*catch_up_space)(void *self, bool is_needed);
+    /* Returns whether messages reserve no space on that node, because it has stopped replying. May be NULL. */
+    bool (*is_silent)(void *self, uint8_t node);
     /* Returns a bit for each node that has an alarm, and that the group should continue without. May be NULL. */
     uint64_t (*aside_nodes)(void *self, uint32_t group);
     /* This replica became a usable leader of `term` (everything before is applied), or ceased to be one. */
@@ -307,8 +309,8 @@ bool group_message_opens(uint8_t kind, struct blob *blob, uint32_t offset, uint3
  * position that must become durable, and the entry's index (0: there is nothing of the group here). */
 uint64_t group_force_alone(struct log *log, struct store *store, uint32_t id, uint8_t node, uint64_t *index);
 /* The log is long because of this group's old entries: a checkpoint that leaves none behind, as soon as one is
- * possible. */
-void group_relieve(struct group *g, bool urgent);
+ * possible. Returns whether that checkpoint has begun. */
+bool group_relieve(struct group *g, bool urgent);
 /* Ends at once what is done piece by piece: before a group is closed that has no turns any more. */
 bool group_hurry(struct group *g); /* false: there was nothing */
 /* A replica that is here is far behind. This leader gives it a checkpoint, or keeps the log that follows on one; the next

@@ -106,6 +106,7 @@ struct group_stall {
     uint64_t suspect_until_ms[64];    /* per node: its last report is valid until then */
     uint64_t stalled_until_ms[64];    /* the same, for its last report of a disk that had not recovered */
     uint64_t declined_until_ms[64];   /* the same, for its last report that it had no space for entries (space.h) */
+    uint64_t declined_as_needed;      /* bit per node: those entries were marked as needed */
     uint64_t note_declined_at_ms, note_overdraft_at_ms; /* A follower does not log these events again before. */
 };
 
@@ -370,7 +371,7 @@ bool stall_is_stalled(const struct group *g);                    /* as in struct
 bool stall_is_aside(const struct group *g, uint8_t node);        /* See group_io.aside_nodes. */
 bool stall_peer_is_suspect(const struct group *g, uint8_t node); /* It is aside, or has reported a stall a moment ago. */
 void stall_report(struct group *g, uint8_t leader);              /* Call it for each message of a leader. */
-void stall_report_declined(struct group *g, uint8_t leader);     /* See space.h. */
+void stall_report_declined(struct group *g, uint8_t leader, bool was_needed); /* See space.h. */
 void stall_receive(struct group *g, uint8_t from, struct slice bytes);
 void stall_hand_over(struct group *g); /* Call it in each turn. */
 

@@ -144,7 +144,7 @@ static bool commit_rides(struct group *g)
     if (!g->params.commits_ride) return false;
     if (g->commit_rides != g->commit) {
         struct machine m = g->params.machine;
-        bool is_read = m.ops->has_readers && m.ops->has_readers(m.self);
+        bool is_read = m.ops->stream_count && m.ops->stream_count(m.self);
         g->commit_rides_to_ms = g->commit_rides ? g->now_ms + (is_read ? GROUP_COMMIT_READ_MS : GROUP_COMMIT_RIDES_MS) : 0;
         g->commit_rides = g->commit;
     }

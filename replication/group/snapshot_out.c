@@ -48,25 +48,6 @@ static struct outgoing *outgoing_open(struct group *g, uint8_t node)
     return NULL;
 }
 
-/* Returns whether the group has a majority of full, current replicas without `receiver`, and can therefore be drained. */
-static bool is_dispensable(const struct group *g, uint8_t receiver)
-{
-    struct log_group_state state;
-    uint32_t voters = 0, others = 0;
-    if (!g->leading) return false;
-    if (stall_is_aside(g, receiver) && g->degraded.uses_witness) return true;
-    log_group_state(g->params.log, g->params.id, &state);
-    for (uint32_t i = 0; i < g->member_count; i++) {
-        uint8_t node = g->members[i].node;
-        if (g->members[i].role != GROUP_VOTER) continue;
-        voters++;
-        if (node == receiver || witness_is(g, node)) continue;
-        others += node == g->params.node || (g->params.io->connected(g->params.io->self, node) &&
-                                             core_match_index(g->core, node) + 1 >= state.first_index);
-    }
-    return others > voters / 2;
-}
-
 void snapshot_offer(struct group *g, uint8_t node)
 {
     struct outgoing *o = outgoing_to(g, node);
@@ -78,7 +59,7 @@ void snapshot_offer(struct group *g, uint8_t node)
     buf_put_varint(&b, o->term);
     buf_put_varint(&b, transfer_source_manifest(o->source).size);
     struct slice ancestry = history_encode(g, 0);
-    buf_put_u8(&b, (is_dispensable(g, node) ? OFFER_IS_DISPENSABLE : 0) | (ancestry.size ? OFFER_HAS_ANCESTRY : 0));
+    buf_put_u8(&b, (space_needs_peer(g, node) ? 0 : OFFER_IS_DISPENSABLE) | (ancestry.size ? OFFER_HAS_ANCESTRY : 0));
     if (ancestry.size) buf_put_counted(&b, ancestry);
     transfer_plan_put_committed(g, &b);
     transfer_send(g, node, &b, NULL);

@@ -10,6 +10,7 @@ enum {
     REPORT_CLOSED = 4,           /* The replica is being rebuilt, and answers no Raft messages. */
     REPORT_RECOVERED = 8,        /* With REPORT_STALLED: the disk responds again, but is still suspect. */
     REPORT_DECLINED = 16,        /* The replica had no space for entries (space.h). */
+    REPORT_NEEDED = 32,          /* With REPORT_DECLINED: they were marked as needed. */
     REPORT_VALID_HEARTBEATS = 3, /* A follower repeats its report after each heartbeat, also after those when idle. */
 };
 
@@ -47,9 +48,9 @@ void stall_report(struct group *g, uint8_t leader)
     send_report(g, leader, flags);
 }
 
-void stall_report_declined(struct group *g, uint8_t leader)
+void stall_report_declined(struct group *g, uint8_t leader, bool was_needed)
 {
-    send_report(g, leader, REPORT_DECLINED);
+    send_report(g, leader, REPORT_DECLINED | (was_needed ? REPORT_NEEDED : 0));
 }
 
 void stall_receive(struct group *g, uint8_t from, struct slice bytes)
@@ -64,7 +65,7 @@ void stall_receive(struct group *g, uint8_t from, struct slice bytes)
     if (flags & REPORT_STALLED && !(flags & REPORT_RECOVERED)) g->stall.stalled_until_ms[from & 63] = until_ms;
     if (flags & REPORT_DAMAGED) g->damage.reported_until_ms[from & 63] = until_ms;
     if (flags & REPORT_CLOSED) rebuild_note_closed(g, from);
-    if (flags & REPORT_DECLINED) space_note_declined(g, from, until_ms);
+    if (flags & REPORT_DECLINED) space_note_declined(g, from, flags & REPORT_NEEDED, until_ms);
 }
 
 bool stall_peer_is_suspect(const struct group *g, uint8_t node)

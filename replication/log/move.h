@@ -1,7 +1,7 @@
 /* Moves a group's entries to the end of the write-ahead log, so that they do not keep the oldest files in use.
  *
- * Files are recycled from the oldest on. A group without a leader cannot take the checkpoint that would release its entries,
- * and would otherwise keep every later file of the shard. Format: docs/internals/formats/log.md.
+ * Files are recycled from the oldest on. A group that cannot release its entries, for example because it has no leader,
+ * would otherwise keep every later file of the shard. Format: docs/internals/formats/log.md.
  *
  * Thread: the shard's. */
 #ifndef WARREN_REPLICATION_LOG_MOVE_H

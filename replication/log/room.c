@@ -96,6 +96,17 @@ bool log_needs_space_of(const struct log *l, uint32_t group)
     return l->avoids_allocation && first && first->lsn < l->files[l->file_count - 1]->first_lsn;
 }
 
+bool log_needs_space_of_entry(const struct log *l, uint32_t group, uint64_t index)
+{
+    const struct trail_entry *e = trail_at(&l->trails[group], index);
+    return l->avoids_allocation && e && l->file_count > 2 && e->lsn < l->files[l->file_count - 2]->first_lsn;
+}
+
+uint32_t log_group_count(const struct log *l)
+{
+    return l->params.group_count;
+}
+
 uint64_t log_unsaved_bytes(const struct log *l)
 {
     return l->unsaved_bytes;

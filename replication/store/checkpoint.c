@@ -53,7 +53,7 @@ struct checkpoint {
     struct manifest head;
     bool cold, stamps_segments;
     bool writes_copy, deletes_copy; /* of the manifest */
-    uint64_t reserved_bytes; /* of store_disk.compacting_bytes */
+    uint64_t reserved_bytes; /* of struct store_compactions */
     uint64_t merged_bytes;
     store_checkpoint_cb done;
     void *arg;
@@ -119,11 +119,11 @@ static uint64_t evacuation_cost(const struct segment *s)
 static bool reserve_evacuation(struct store *store, const struct segment *s)
 {
     struct store_disk *disk = store->params.disk;
-    if (!disk || !disk->compacting_bytes) return true;
-    uint64_t bytes = segment_needed_bytes(s), total = atomic_fetch_add(disk->compacting_bytes, bytes) + bytes;
+    if (!disk || !disk->compactions) return true;
+    uint64_t bytes = segment_needed_bytes(s), total = atomic_fetch_add(&disk->compactions->reserved_bytes, bytes) + bytes;
     bool fits = !disk->spare_bytes || total <= disk->spare_bytes || s->damaged;
     if (!fits && total > bytes) {
-        *disk->compacting_bytes -= bytes;
+        disk->compactions->reserved_bytes -= bytes;
         return false;
     }
     disk->has_taken_loan |= !fits;
@@ -215,7 +215,7 @@ bool checkpoint_reserve_merge(struct checkpoint *c, uint64_t bytes, bool is_over
     struct store_disk *disk = c->store->params.disk;
     uint64_t used = disk ? disk->merging_bytes : c->merged_bytes, spare = spare_bytes(c->store);
     bool has_memory = used < (bytes > SMALL_MERGE_BYTES ? LARGE_MERGES_MAX : ALL_MERGES_MAX);
-    _Atomic uint64_t *reserved = disk ? disk->compacting_bytes : NULL;
+    _Atomic uint64_t *reserved = disk && disk->compactions ? &disk->compactions->reserved_bytes : NULL;
     bool has_space = !spare || (reserved ? *reserved : used) + bytes <= spare;
     if (c->store->cramped || !has_space || (!has_memory && !is_overdue)) return false;
     c->merged_bytes += bytes;
@@ -587,7 +587,7 @@ static void on_written(struct job *job)
     c->store->figures.checkpoints += durable;
     store->cramped = c->err.code == ERR_NO_SPACE; /* the next one writes no more than it must */
     CHECK(store->running == c);
-    if (c->reserved_bytes) *store->params.disk->compacting_bytes -= c->reserved_bytes;
+    if (c->reserved_bytes) store->params.disk->compactions->ended_bytes += c->reserved_bytes;
     store->running = NULL;
     if (c->unreadable_segment) damage_mark(store, &segment_find(store, c->unreadable_segment)->damaged, &c->err, false);
     loans_unpin(store, &c->common.borrowed);

@@ -44,12 +44,19 @@ struct store_read_cache {
     struct list blocks; /* last used first; valid while there are any */
 };
 
+/* The disk space that the compactions of all shards have reserved. A compaction that has ended still counts until the owner has
+ * measured the disk again, or the next one would be given the same space. Any thread. */
+struct store_compactions {
+    _Atomic uint64_t reserved_bytes;
+    _Atomic uint64_t ended_bytes; /* The owner takes these before a measurement, and subtracts them from the former after it. */
+};
+
 /* What the stores of a shard and their owner tell each other about the disk. Only the shard's thread uses it. */
 struct store_disk {
     uint64_t free_limit;     /* Below so many free bytes, the node blocks all publishers. */
     uint64_t spare_bytes;    /* While the disk is short, what the node's compactions may use; otherwise 0. */
     uint64_t loan_bytes; /* During an alarm, what one segment may use that needs more, while no other is compacted. */
-    _Atomic uint64_t *compacting_bytes; /* what the running compactions of all shards have reserved; may be NULL */
+    struct store_compactions *compactions; /* may be NULL */
     bool has_taken_loan;                /* A store sets this, and the owner may clear it. */
     uint64_t merging_bytes;  /* See checkpoint_reserve_merge(). */
     uint64_t cached_bytes, cached_max; /* See store_reserve_cache(). */

@@ -244,9 +244,10 @@ struct transfer_sink {
     bool is_delta, has_other_history;
     uint64_t kept_bytes, received_bytes;
     bool avoids_alarm, bounds_overdraft;
-    bool rebuilds, is_verifying; /* see transfer_sink_plan_rebuild() */
+    bool is_verifying;           /* see transfer_sink_plan_rebuild() */
     bool must_verify;            /* the result of run_plan_rebuild() */
     uint64_t reserved_bytes; /* that the running write must leave free */
+    uint64_t free_bytes;     /* before the last write */
     bool in_doubt;    /* not finished, but the manifest may be the one that a restart finds, or a run is lost */
     struct buf bytes; /* being written */
     struct err err;
@@ -439,21 +440,40 @@ void transfer_sink_avoid_alarm(struct transfer_sink *sink)
 
 void transfer_sink_bound_overdraft(struct transfer_sink *sink)
 {
-    sink->bounds_overdraft = bytes_before(&sink->head, 0) > store_disk_bytes(sink->store);
+    sink->bounds_overdraft = true;
+}
+
+uint64_t transfer_kept_bytes(uint64_t free_limit)
+{
+    enum { KEPT_MAX = 32 << 20 };
+    return u64_min(free_limit / 4, KEPT_MAX);
+}
+
+void transfer_note_shortage(struct store *store)
+{
+    if (store->params.disk) store->params.disk->transfer_was_short = true;
+}
+
+uint64_t transfer_free_limit(const struct store *store)
+{
+    return store->params.disk ? store->params.disk->free_limit : 0;
 }
 
 static uint64_t bytes_to_leave_free(const struct transfer_sink *sink)
 {
-    enum {
-        OVERDRAFT_MAX = 48 << 20, /* More than publishers get, so that an equal disk holds what the leader's does. */
-        KEPT_MAX = 32 << 20,      /* for the other Raft groups of a node that rebuilds a replica */
-    };
-    uint64_t limit = sink->store->params.disk ? sink->store->params.disk->free_limit : 0, overdraft = limit / 8 * 3;
+    enum { OVERDRAFT_MAX = 48 << 20 }; /* More than publishers get, so that an equal disk holds what the leader's does. */
+    uint64_t limit = transfer_free_limit(sink->store);
     /* A file that is only verified is deleted at once, and only that pass can free the space of the old copy. */
-    if (sink->is_verifying) return u64_min(limit / 4, KEPT_MAX);
+    if (sink->is_verifying) return transfer_kept_bytes(limit);
     if (sink->avoids_alarm) return limit;
-    if (sink->bounds_overdraft) return limit - u64_min(overdraft, OVERDRAFT_MAX);
-    return sink->rebuilds ? u64_min(limit / 4, KEPT_MAX) : 0;
+    return sink->bounds_overdraft ? limit - u64_min(limit / 8 * 3, OVERDRAFT_MAX) : transfer_kept_bytes(limit);
+}
+
+/* Only another program takes a disk so far. It would take the spare files too, and the node could then drain no queue. */
+static bool is_worth_spare_files(const struct transfer_sink *sink)
+{
+    uint64_t last_bytes = transfer_kept_bytes(transfer_free_limit(sink->store)) / 2;
+    return !sink->avoids_alarm && (!sink->bounds_overdraft || sink->free_bytes >= last_bytes);
 }
 
 static uint64_t bytes_to_write(const struct transfer_sink *sink, uint32_t end_file)
@@ -471,7 +491,9 @@ static int check_space(struct transfer_sink *sink)
     uint64_t free_bytes, needed = sink->reserved_bytes;
     needed += bytes_to_write(sink, sink->is_verifying ? sink->at_file + 1 : sink->file_count);
     if (!fs->free_bytes) return 0;
-    if (fs->free_bytes(fs, sink->store->directory, &free_bytes, NULL) || free_bytes >= needed) return 0;
+    if (fs->free_bytes(fs, sink->store->directory, &free_bytes, NULL)) return 0;
+    sink->free_bytes = free_bytes;
+    if (free_bytes >= needed) return 0;
     return (int)err_set(&sink->err, ERR_NO_SPACE,
                         "the rest of the replica needs %llu KiB of free disk space, but only %llu KiB are free",
                         (unsigned long long)(needed >> 10), (unsigned long long)(free_bytes >> 10));
@@ -586,8 +608,7 @@ static void on_done(struct job *job)
     struct transfer_sink *sink = LIST_ITEM(job, struct transfer_sink, job);
     sink->busy = false;
     sink->store->reads--;
-    struct store_disk *disk = sink->store->params.disk;
-    if (disk && sink->err.code == ERR_NO_SPACE && !sink->avoids_alarm) disk->transfer_was_short = true;
+    if (sink->err.code == ERR_NO_SPACE && is_worth_spare_files(sink)) transfer_note_shortage(sink->store);
     if (sink->run_lost) store_fail(sink->store, &sink->err); /* the next start writes it anew */
     const struct incoming *in = &sink->files[sink->at_file];
     if (in->dropped && in->written == in->segment.size) run_file_dropped(sink->store, &sink->head, in->segment.id);
@@ -624,7 +645,6 @@ static void submit(struct transfer_sink *sink, void (*run)(struct job *), transf
 void transfer_sink_plan_rebuild(struct transfer_sink *sink, transfer_sink_cb done, void *arg)
 {
     CHECK(sink->store->params.staged);
-    sink->rebuilds = true;
     sink->reserved_bytes = bytes_to_leave_free(sink);
     submit(sink, run_plan_rebuild, done, arg);
 }

@@ -55,10 +55,16 @@ uint64_t transfer_sink_kept_bytes(const struct transfer_sink *sink);
 /* What the store lacked at the open, and how much of that has arrived. */
 uint64_t transfer_sink_missing_bytes(const struct transfer_sink *sink);
 uint64_t transfer_sink_received_bytes(const struct transfer_sink *sink);
-/* A write fails with ERR_NO_SPACE as soon as the rest of the transfer would not fit on the disk. After this call, it
- * must also leave the disk's `free_limit` free, and does not make the node give up its spare files. */
+/* Returns the free bytes that no replica takes to catch up, on a disk with this limit. They are for draining the queues. */
+uint64_t transfer_kept_bytes(uint64_t free_limit);
+/* Returns the `free_limit` of the store's disk, or 0 if it has none. */
+uint64_t transfer_free_limit(const struct store *store);
+/* Asks the node to give up its spare files, because this replica lacks the space to catch up. */
+void transfer_note_shortage(struct store *store);
+/* A write fails with ERR_NO_SPACE as soon as the rest of the transfer would not leave transfer_kept_bytes() free. After this
+ * call, it must leave the disk's `free_limit` free, and does not make the node give up its spare files. */
 void transfer_sink_avoid_alarm(struct transfer_sink *sink);
-/* After this call, a transfer that leaves the store larger may go only a little below `free_limit`. */
+/* After this call, the transfer may go only a little below `free_limit`. */
 void transfer_sink_bound_overdraft(struct transfer_sink *sink);
 /* The next range to ask for; false: everything was asked for. */
 bool transfer_sink_next(struct transfer_sink *sink, struct transfer_range *range);
@@ -71,7 +77,7 @@ void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range
                          transfer_sink_cb done, void *arg);
 /* For a staged store (staged.h); call it before the first write. If the checkpoint fits on the disk only in place of the
  * replica's old files, the sink asks for every file twice. It first verifies and deletes each one, and deletes the old
- * files only when all were intact. The transfer also leaves a quarter of the disk's `free_limit` free. */
+ * files only when all were intact. */
 void transfer_sink_plan_rebuild(struct transfer_sink *sink, transfer_sink_cb done, void *arg);
 bool transfer_sink_is_verifying(const struct transfer_sink *sink); /* It is in the first of these two passes. */
 /* After a write has failed: the file that arrived damaged, as in struct transfer_range; 0 for any other failure. */

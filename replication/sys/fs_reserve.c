@@ -69,6 +69,12 @@ uint64_t fs_reserve_bytes(const struct fs_reserve *r)
     return r->bytes;
 }
 
+uint64_t fs_reserve_message_bytes(const struct fs_reserve *r)
+{
+    uint64_t bytes = r->bytes, kept = r->target / 8 * FOR_MESSAGES;
+    return bytes > kept ? bytes - kept : 0;
+}
+
 /* The caller holds the lock. An operator may have deleted the file. Returns whether it has become smaller. */
 static bool set_size(struct fs_reserve *r, uint64_t bytes)
 {

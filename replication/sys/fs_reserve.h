@@ -19,6 +19,8 @@ void fs_reserve_close(struct fs_reserve *r);
 void fs_reserve_fill_holes(struct fs_reserve *r);
 
 uint64_t fs_reserve_bytes(const struct fs_reserve *r);
+/* Returns the part of those bytes that segments may use. */
+uint64_t fs_reserve_message_bytes(const struct fs_reserve *r);
 /* Returns whether a write has drawn on the reserve since the last call. */
 bool fs_reserve_take_use(struct fs_reserve *r);
 /* Sets the size that the file should have, and gives it as much of that as there is space for. */

@@ -44,7 +44,7 @@ void filling_start(struct sim_node *n)
 {
     if (n->disk_ceiling) n->may_be_behind = true;
     n->disk_ceiling = UINT64_MAX;
-    n->compacting_bytes = 0;
+    n->compactions.reserved_bytes = n->compactions.ended_bytes = 0;
     n->look_at_ms = 0;
     fs_reserved_init(&n->fs, disk_fs(n->disk), fs_reserve_open(disk_fs(n->disk), ""));
 }
@@ -53,7 +53,8 @@ static struct disk_room measure(struct sim_node *n)
 {
     const struct engine_params *params = &n->shards[0].engine->params;
     struct disk_room room = {.limit = n->disk_limit,
-                             .compacting_bytes = n->compacting_bytes,
+                             .compacting_bytes = n->compactions.reserved_bytes,
+                             .reserve_bytes = fs_reserve_message_bytes(n->fs.reserve),
                              .log_file_size = params->log_file_size,
                              .checkpoint_log_bytes = params->checkpoint_log_bytes,
                              .shard_count = n->shard_count,
@@ -78,16 +79,16 @@ struct disk_offer filling_offer(void *shard)
     return disk_room_offer(&room, &n->disk_ceiling);
 }
 
-uint64_t filling_catch_up_space(void *shard)
+uint64_t filling_catch_up_space(void *shard, bool is_needed)
 {
     struct sim_node *n = ((struct sim_shard *)shard)->node;
     struct disk_room room = n->disk_bytes && !n->ghost ? measure(n) : (struct disk_room){0};
-    return disk_room_catch_up_space(&room);
+    return disk_room_catch_up_space(&room, is_needed);
 }
 
 void filling_note(struct sim_node *n, const char *line)
 {
-    if (n->may_be_behind && (strstr(line, "catch_up_overdraws") || strstr(line, "transfer_begins"))) n->checks_overdraft = false;
+    if (n->may_be_behind && (strstr(line, "catch_up_overdraws") || strstr(line, "transfer_begins"))) n->catches_up = true;
 }
 
 bool filling_disk_figures(void *node, struct disk_figures *disk)
@@ -124,30 +125,17 @@ static bool rebuilds_for_majority(const struct sim_node *n)
     return false;
 }
 
-/* Returns what the write-ahead logs hold beyond the two files each that they should keep on a short disk. */
-static uint64_t untrimmed_bytes(const struct sim_node *n, const struct disk_room *room)
-{
-    uint64_t bytes = 0;
-    for (unsigned shard = 0; shard < n->shard_count; shard++) {
-        uint64_t total = log_total_bytes(engine_log(n->shards[shard].engine));
-        if (total > 2 * room->log_file_size) bytes += total - (2 * room->log_file_size);
-    }
-    return bytes;
-}
-
-/* The bound of docs/reference/damage.md. It does not cover a node that is behind after a restart or a slow network, once it
- * fetches a snapshot or a majority needs it. That node's check pauses until filling_resume_check(). The second bound applies to
- * the copy of a damaged replica, if no queue of its Raft group can be drained before that copy is complete. */
+/* No disk falls below an eighth of its limit (docs/reference/damage.md), unless the simulator has filled it. Even half of the limit
+ * stays free, except after a loan and while a node catches up. The copy of a damaged replica is a loan, if no queue of its Raft
+ * group can be drained before that copy is complete. */
 static void check_overdraft(struct sim_node *n, const struct disk_room *room)
 {
     const char *name;
     n->has_disk_loan |= rebuilds_for_majority(n);
     uint64_t bound = room->limit / (n->has_disk_loan ? 8 : 2);
     exception_if("disk-loan", room->free_bytes >= bound && room->free_bytes < room->limit / 2);
-    if (room->free_bytes >= bound || exception_if("overdraft", !n->checks_overdraft)) return;
-    bool is_due_to_logs = (n->has_disk_loan || room->free_bytes >= room->limit / 8) &&
-                          room->free_bytes + untrimmed_bytes(n, room) >= bound;
-    if (exception_if("log-trimmed-late", is_due_to_logs)) return;
+    bool is_excused = !n->checks_overdraft || (n->catches_up && room->free_bytes >= room->limit / 8);
+    if (room->free_bytes >= bound || exception_if("overdraft", is_excused)) return;
     for (size_t i = 0; (name = disk_name(n->disk, "/", i)); i++)
         world_say(n->w, "%s has %llu bytes", name, (unsigned long long)disk_file_size(n->disk, name));
     world_fail(n->w, "node %u has taken its disk to %llu free bytes, with a limit of %llu", n->id,
@@ -167,7 +155,8 @@ void filling_resume_check(struct world *w)
     for (uint8_t node = 1; node <= w->node_count; node++) {
         struct sim_node *n = w->nodes[node];
         n->checks_overdraft = !n->removed && (n->checks_overdraft || !awaits_snapshot(n));
-        n->may_be_behind &= !n->checks_overdraft;
+        n->catches_up &= awaits_snapshot(n);
+        n->may_be_behind &= !n->checks_overdraft || n->catches_up;
         n->has_disk_loan = false;
     }
 }
@@ -188,6 +177,7 @@ static void delete_retired_replicas(struct sim_node *n)
 static void look(struct sim_node *n)
 {
     struct world *w = n->w;
+    n->compactions.reserved_bytes -= atomic_exchange(&n->compactions.ended_bytes, 0);
     struct disk_room room = measure(n);
     n->room = disk_room_judge(&room);
     n->look_at_ms = w->now_ms + n->room.look_ms;
@@ -243,7 +233,7 @@ void filling_turn(struct sim_shard *s)
     }
     engine_save_room(s->engine, n->room.near || alarms->low_disks);
     engine_set_disk_free_limit(s->engine, n->disk_limit);
-    engine_set_disk_spare(s->engine, n->room.spare_bytes, n->room.loan_bytes, &n->compacting_bytes);
+    engine_set_disk_spare(s->engine, n->room.spare_bytes, n->room.loan_bytes, &n->compactions);
     n->has_disk_loan |= s->engine->disk.has_taken_loan;
     s->engine->disk.has_taken_loan = false;
     broker_bound_unanswered(engine_broker(s->engine), bound);

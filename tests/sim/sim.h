@@ -202,8 +202,9 @@ struct sim_node {
     bool has_memory_alarm;        /* The simulator says so. */
     bool checks_overdraft;        /* filling.c */
     bool may_be_behind;           /* filling.c: after a restart, or behind a slow network */
+    bool catches_up;              /* filling.c: since then, it has begun a snapshot or taken entries for a majority */
     bool has_disk_loan;           /* Forwarding or a compaction has taken one since the cluster was last healthy. */
-    _Atomic uint64_t compacting_bytes;
+    struct store_compactions compactions;
     struct fs_reserved fs;        /* while it runs */
     struct disk_room_answer room; /* at the last look */
     uint8_t life[LINK_LIFE_SIZE]; /* of this process */
@@ -427,7 +428,7 @@ void filling_turn(struct sim_shard *s);
 void filling_start(struct sim_node *n);     /* opens its reserve */
 bool filling_disk_figures(void *node, struct disk_figures *disk); /* membership_params.measure_disk */
 struct disk_offer filling_offer(void *shard); /* engine_io.disk_offer */
-uint64_t filling_catch_up_space(void *shard); /* engine_io.catch_up_space */
+uint64_t filling_catch_up_space(void *shard, bool is_needed); /* engine_io.catch_up_space */
 void filling_note(struct sim_node *n, const char *line); /* Call it for each line that the node logs. */
 void filling_no_room(struct sim_node *n);   /* a log finds none */
 bool filling_has_alarm(const struct world *w); /* of any disk */

@@ -336,6 +336,34 @@ def test_a_node_that_is_behind_declines_entries(remedy):
             assert [event.body for event in kit.consume(client, "backlog", len(bodies), prefetch=10)] == bodies
 
 
+@pytest.mark.parametrize("streams", [0, 20])
+def test_a_needed_node_keeps_its_bound(streams):
+    """What it has missed does not fit even with its reserve. It says so, and the queues continue when space is added"""
+    bodies = [b"%*d" % (100000, number) for number in range(600 // (streams or 1))]
+    with with_small_disk(3, {"wal.size": 128 * MIB, "checkpoint.log_bytes": 64 * MIB, "cluster.groups": 1}) as (cluster, small):
+        first, second = cluster.nodes[:2]
+        with kit.connected(first) as client:
+            declare_fan_out(client, streams or 1, STREAM if streams else {})
+            kit.lead(cluster, "target-0", first)
+            kit.publish(client, "", [b"before"], exchange="amq.fanout")
+            kit.wait_for("the node is current", lambda: kit.has_all(small, "target-0"))
+            kit.kill(small)
+            kit.publish(client, "", bodies, exchange="amq.fanout", window=1)
+        kit.kill(second)
+        seen = []
+        with repeating(lambda: seen.append(free_bytes(small))):
+            small.start()
+            kit.wait_for_log(small, "catch_up_waits")
+            kit.wait_for("the checkpoint does not fit either", lambda: kit.read_log(small).count("transfer_write_failed") > 1)
+        assert min(seen) >= DISK_FREE_LIMIT // 8, "the least free space"
+        assert "waits_for_room" not in kit.read_log(small)
+        subprocess.run(["mount", "-o", "remount,size=256m", small.dir / "data"], check=True)
+        with kit.connected(first) as client:
+            kit.wait_for("the node has caught up", lambda: kit.has_all(small, "target-0"), timeout=kit.seconds(60))
+            kit.publish(client, "", [b"after"], exchange="amq.fanout")
+        assert kit.queue_facts(first, "target-0")["messages"] == len(bodies) + 2
+
+
 @pytest.mark.parametrize("size", [10000, 2 * MIB])
 def test_a_standby_keeps_its_limit(size):
     """A fan-out to streams that fits only on the primary waits there"""

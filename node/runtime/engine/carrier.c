@@ -1,6 +1,7 @@
 /* The carriers: rings between the shards of this node, and what brokers and groups send by them and by links
  * (broker_io, group_io); what links tell. */
 #include "node/queue/port/alarms.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/runtime/engine/engine_internal.h"
 
 #include "base/check.h"
@@ -299,10 +300,16 @@ static uint32_t group_io_placed_replicas(void *self, uint32_t group)
     return topology_placed(e->topology, group)->count;
 }
 
-static uint64_t group_io_catch_up_space(void *self)
+static uint64_t group_io_catch_up_space(void *self, bool is_needed)
 {
     struct engine *e = self;
-    return e->io->catch_up_space(e->io->self);
+    return e->io->catch_up_space(e->io->self, is_needed);
+}
+
+static bool group_io_is_silent(void *self, uint8_t node)
+{
+    const struct engine *e = self;
+    return disk_credit_is_silent(e->broker, node);
 }
 
 static uint64_t group_io_aside_nodes(void *self, uint32_t group)
@@ -402,6 +409,7 @@ void carrier_open(struct engine *e)
         .connected = io_connected,
         .drains = group_io_drains,
         .congestion = io_queued_total,
+        .is_silent = group_io_is_silent,
         .catch_up_space = e->io->catch_up_space ? group_io_catch_up_space : NULL,
         .aside_nodes = group_io_aside_nodes,
         .position = group_io_position,

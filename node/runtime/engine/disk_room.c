@@ -1,6 +1,7 @@
 #include "node/runtime/engine/disk_room.h"
 
 #include "replication/cluster/plan.h"
+#include "replication/store/transfer.h"
 
 enum {
     CLEAR_BYTES = 32 << 20,      /* so much beyond the limit must be free again, or half of the limit: no flicker */
@@ -154,17 +155,21 @@ struct disk_offer disk_room_offer(const struct disk_room *r, uint64_t *ceiling)
                                less(offer.lendable, busy)};
 }
 
-/* It ends where the grants do. The rest of the bound is for the messages that were granted before. */
-uint64_t disk_room_catch_up_space(const struct disk_room *r)
+/* Usually it ends where the grants do. The rest of the bound is for the messages that were granted before. If another program has
+ * taken the whole disk, the reserve must hold the entries that were in flight, or a new leader could commit nothing. */
+uint64_t disk_room_catch_up_space(const struct disk_room *r, bool is_needed)
 {
+    uint64_t promised = r->unsaved_bytes + r->compacting_bytes;
     if (!r->limit) return UINT64_MAX;
-    return less(r->free_bytes, r->unsaved_bytes + r->compacting_bytes + r->limit - overdraft(r));
+    if (!is_needed) return less(r->free_bytes, promised + r->limit - overdraft(r));
+    if (r->free_bytes < last_bound(r) / 2) return less(r->free_bytes + r->reserve_bytes, promised);
+    return less(r->free_bytes, promised + transfer_kept_bytes(r->limit));
 }
 
 /* A node that is short of space, or whose replica waits for it, keeps only a quarter. */
 uint64_t disk_room_reserve(const struct disk_room *r, uint64_t held)
 {
-    uint64_t bytes = DISK_ROOM_RESERVE_CHECKPOINTS * (r->checkpoint_log_bytes + r->log_file_size);
+    uint64_t bytes = (r->checkpoint_log_bytes + r->log_file_size) * DISK_ROOM_RESERVE_CHECKPOINTS * r->shard_count;
     if (r->limit) bytes = least(bytes, r->limit / 3 * 2);
     uint64_t smallest = bytes / 4;
     if (r->transfer_waits) return least(held, smallest);

@@ -24,7 +24,7 @@ enum {
     DISK_ROOM_KEPT_MAX = 16 << 20,        /* bytes that no message takes, or an eighth of the limit */
     DISK_ROOM_RESERVE_MIN = 64 << 10,     /* bytes; less is not worth a file */
     DISK_ROOM_RESERVE_CHECKPOINTS =
-        2, /* the reserve is for so many, each of as much log as begins one and of a log file */
+        2, /* the reserve is for so many on each shard, each of as much log as begins one and of a log file */
 };
 
 /* A disk as it was when it was last not nearly full. All zeros: it has not been measured. */
@@ -39,6 +39,7 @@ struct disk_room {
     uint64_t unsaved_bytes;        /* that the node has accepted and has yet to write */
     uint64_t stored_bytes;         /* of its checkpoints and streams; logs reuse their files */
     uint64_t compacting_bytes;     /* that running compactions may still write */
+    uint64_t reserve_bytes;        /* that the reserve has for messages when a write fails */
     uint64_t largest_message;      /* bytes; the node keeps the space to forward it */
     uint64_t limit;                /* 0: no alarm */
     uint64_t log_file_size;        /* of each shard's log */
@@ -68,7 +69,7 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r);
 struct disk_offer disk_room_offer(const struct disk_room *r, uint64_t *ceiling);
 
 /* Returns the bytes that replicas may write for entries that they have missed (replication/group/space.h). */
-uint64_t disk_room_catch_up_space(const struct disk_room *r);
+uint64_t disk_room_catch_up_space(const struct disk_room *r, bool is_needed);
 
 /* Returns the size that the reserve should get, which has `held` bytes. */
 uint64_t disk_room_reserve(const struct disk_room *r, uint64_t held);

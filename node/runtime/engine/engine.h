@@ -46,7 +46,7 @@ struct engine_io {
     void (*fail)(void *self, int code);
     void (*no_room)(void *self);            /* the disk is full, and the log waits */
     struct disk_offer (*disk_offer)(void *self); /* On shard 0: disk_room_offer(). It may be NULL. */
-    uint64_t (*catch_up_space)(void *self);      /* disk_room_catch_up_space(), measured now. It may be NULL. */
+    uint64_t (*catch_up_space)(void *self, bool is_needed); /* disk_room_catch_up_space(), measured now. It may be NULL. */
     /* --- links to the shards of other nodes that have the same groups: node/runtime/engine/lines.h --- */
     void (*send)(void *self, uint8_t node, uint64_t way, uint8_t type, struct slice head, const struct part *parts,
                  uint32_t part_count);                         /* `way`: see replication/link/link.h */
@@ -132,9 +132,9 @@ void engine_set_disk_free_limit(struct engine *e, uint64_t bytes);
 void engine_set_memory_watermark(struct engine *e, uint64_t bytes);
 /* Gives the unsaved messages of all shards at most `free_bytes`, above a minimum. The other caches follow in proportion. */
 void engine_fit_caches(struct engine *e, uint64_t free_bytes);
-/* Sets the fields of struct store_disk. All shards of a node pass the same counter, which must outlive them. */
-void engine_set_disk_spare(struct engine *e, uint64_t spare_bytes, uint64_t loan_bytes,
-                           _Atomic uint64_t *compacting_bytes);
+/* Sets the fields of struct store_disk. All shards of a node pass the same `compactions`, which must outlive them. */
+struct store_compactions;
+void engine_set_disk_spare(struct engine *e, uint64_t spare_bytes, uint64_t loan_bytes, struct store_compactions *compactions);
 /* The shard's share of the fields of struct disk_room with these names. */
 struct engine_disk_usage {
     uint64_t unsaved_bytes, stored_bytes;

@@ -156,7 +156,7 @@ struct engine {
     uint64_t entries_to;   /* bit per node: the next write to its link has entries */
     uint32_t epoch_wanted; /* 0: none */
 
-    uint64_t second_at_ms, log_shrink_at_ms, log_retry_at_ms, lead_check_at_ms;
+    uint64_t second_at_ms, log_shrink_at_ms, log_retry_at_ms, trim_at_ms, lead_check_at_ms;
     uint64_t saved_topology_index, save_topology_at_ms; /* of a single node */
     uint64_t work_left; /* struct group_params */
     bool saves_room;
@@ -272,6 +272,10 @@ void adoptions_turn(struct engine *e);
 /* removal.c */
 void removal_begin(struct engine *e, uint32_t group,
                    const char *directory); /* of a closed replica that is listed as dropped */
+
+/* trimming.c: keeps the write-ahead log short. The first is for a short disk, which cannot wait for the second. */
+void trimming_turn(struct engine *e);
+void trimming_second(struct engine *e);
 
 /* memory.c: starts a checkpoint if the unsaved messages exceed their budget */
 void engine_bound_unsaved(struct engine *e);

@@ -13,8 +13,6 @@
 #include "node/runtime/engine/engine_internal.h"
 #include "replication/cluster/sweep.h"
 #include "replication/log/locator.h"
-#include "replication/log/move.h"
-#include "replication/log/room.h"
 #include "replication/store/damage.h"
 #include "router/members.h"
 
@@ -23,61 +21,10 @@ enum {
     LOG_SHRINK_MS = 10000,
     OVERFLOW_LOOK_MS = 1,        /* between two tries to push mail into a sibling's full ring */
     LOG_RETRY_MS = 100,          /* what found no room on the disk is tried again */
-    LOG_FILES_SAVING = 2,        /* that a log should have, while room is to be saved */
-    EARLY_CHECKPOINT_PART = 32,  /* of checkpoint_log_bytes, while this node's disk is short */
     WORK_PER_TURN = 4000000,     /* struct engine_params */
     HAND_OVER_MS = 200,          /* a node that stops asks others to take its leaderships so often */
     STUCK_MS = 1000,             /* ... and one whose log waits for room on the disk for so long */
-    MOVE_GAIN_MIN = 4,           /* Entries are moved if they keep so many times their size of the log in use. */
-    MOVE_SMALL_BYTES = 16 << 10, /* So much is moved even on a short disk. */
-    MOVE_AGAIN_MS = 60000,       /* after an entry could not be read */
 };
-
-/* A replica can release its last entries only while it is open, and only after a new entry from its leader. */
-static void move_stranded_entries(struct engine *e, uint32_t id)
-{
-    struct err err;
-    const struct group *g = engine_group(e, id);
-    bool has_leader = g && broker_leader(e->broker, id);
-    if (has_leader && !group_awaits_copy(g)) return;
-    if (!topology_level_is_supported(e->topology) || log_waits_for_room(e->log) || e->stall.disk.suspect) return;
-    uint64_t bytes = log_copy_bytes(e->log, id);
-    if (e->now_ms < e->move_again_ms || bytes > log_group_reach(e->log, id) / MOVE_GAIN_MIN) return;
-    /* After a start, no group has a leader yet. Copying all their entries could take the space that elections need. */
-    if (e->saves_room && bytes > MOVE_SMALL_BYTES) {
-        uint64_t share = e->disk.spare_bytes / e->params.shard_count;
-        if (e->disk.spare_bytes && bytes > share / (has_leader ? 1 : MOVE_GAIN_MIN)) return;
-        e->move_again_ms = e->now_ms + STUCK_MS;
-    }
-    if (!log_move_group(e->log, id, &err)) return;
-    e->move_again_ms = e->now_ms + MOVE_AGAIN_MS;
-    engine_note(e, LOG_ERROR,
-                "log move_failed group=%u error=\"%s\" action=\"the write-ahead log grows until this Raft group has a "
-                "leader or is recreated; see docs/operate/recovery.md\"",
-                id, err.text);
-}
-
-/* Groups with little traffic would keep files of the log for ever. */
-static void relieve_log(struct engine *e)
-{
-    uint64_t limit = e->params.log_bytes_max, few = LOG_FILES_SAVING * e->params.log_file_size;
-    if (e->saves_room && few < limit) limit = few;
-    log_tighten(e->log, e->saves_room);
-    for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
-        bool is_far_back = log_total_bytes(e->log) > limit && log_group_reach(e->log, g) > limit / 2;
-        if (!is_far_back && !log_needs_space_of(e->log, g)) continue;
-        if (e->groups[g].group) group_relieve(e->groups[g].group, e->saves_room);
-        move_stranded_entries(e, g);
-    }
-    /* Until a checkpoint, even consumed messages count as unsaved, and could keep an alarm on. This comes second, because
-     * an ordinary checkpoint keeps the last entries. */
-    for (uint32_t g = 1; e->disk.spare_bytes && g < e->params.placement->group_count; g++) {
-        if (!engine_group(e, g)) continue;
-        const struct queue_machine *m = e->groups[g].queues;
-        uint64_t unsaved = log_group_bytes(e->log, g) + (m ? queue_machine_displaced_bytes(m) : 0);
-        if (unsaved > e->params.checkpoint_log_bytes / EARLY_CHECKPOINT_PART) group_request_checkpoint(engine_group(e, g));
-    }
-}
 
 static void groups_turn(struct engine *e, uint64_t clock)
 {
@@ -130,7 +77,7 @@ static void each_second(struct engine *e)
     engine_tokens_second(e);
     engine_witness_second(e);
     reached_turn(&e->reached, e->now_ms);
-    relieve_log(e);
+    trimming_second(e);
     save_topology(e);
     log_omit_locators(e->log, topology_member_count(e->topology) > 1);
     scrub_second(e);
@@ -150,12 +97,11 @@ void engine_set_disk_free_limit(struct engine *e, uint64_t bytes)
     e->disk.free_limit = bytes;
 }
 
-void engine_set_disk_spare(struct engine *e, uint64_t spare_bytes, uint64_t loan_bytes,
-                           _Atomic uint64_t *compacting_bytes)
+void engine_set_disk_spare(struct engine *e, uint64_t spare_bytes, uint64_t loan_bytes, struct store_compactions *compactions)
 {
     e->disk.spare_bytes = spare_bytes;
     e->disk.loan_bytes = loan_bytes;
-    e->disk.compacting_bytes = compacting_bytes;
+    e->disk.compactions = compactions;
     log_avoid_allocation(e->log, spare_bytes && spare_bytes / e->params.shard_count < 4 * e->params.log_file_size);
 }
 
@@ -233,6 +179,7 @@ void engine_turn(struct engine *e)
     stall_turn(e);
     idle_turn(e);
     each_second(e);
+    trimming_turn(e);
     engine_tokens_begin_turn(e);
     step_ended(e);
     rounds(e, clock);

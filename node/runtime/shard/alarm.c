@@ -34,7 +34,8 @@ static void publish_usage(struct shard *s)
 static bool measure_disk(struct shard *s, struct disk_room *room)
 {
     *room = (struct disk_room){.limit = node_limit_any(s->node, NODE_LIMIT_DISK),
-                               .compacting_bytes = node_shard(s->node, 0)->compacting_bytes,
+                               .compacting_bytes = node_shard(s->node, 0)->compactions.reserved_bytes,
+                               .reserve_bytes = fs_reserve_message_bytes(node_disk_reserve(s->node)),
                                .log_file_size = s->settings->log_file_size,
                                .checkpoint_log_bytes = s->settings->checkpoint_log_bytes,
                                .shard_count = s->settings->shard_count};
@@ -60,12 +61,12 @@ struct disk_offer alarm_disk_offer(void *shard)
     return disk_room_offer(&room, &s->disk_ceiling);
 }
 
-uint64_t alarm_catch_up_space(void *shard)
+uint64_t alarm_catch_up_space(void *shard, bool is_needed)
 {
     struct shard *s = shard;
     struct disk_room room;
     if (!measure_disk(s, &room) || !node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED)) room.limit = 0;
-    return disk_room_catch_up_space(&room);
+    return disk_room_catch_up_space(&room, is_needed);
 }
 
 bool alarm_disk_figures(void *shard, struct disk_figures *disk)
@@ -237,7 +238,7 @@ void alarm_look(struct shard *s)
     if (s->id && s->usage_ms != shard_now_ms(s)) publish_usage(s); /* Shard 0 does that when it measures. */
     struct shard *first = node_shard(s->node, 0);
     engine_set_disk_spare(s->engine, atomic_load_explicit(&first->spare_bytes, memory_order_relaxed),
-                          atomic_load_explicit(&first->loan_bytes, memory_order_relaxed), &first->compacting_bytes);
+                          atomic_load_explicit(&first->loan_bytes, memory_order_relaxed), &first->compactions);
     atomic_store_explicit(&s->transfer_waits, engine_transfer_waits_for_space(s->engine), memory_order_relaxed);
     const struct alarm_state *alarms = &shard_broker(s)->alarms;
     apply_alarms(s);
@@ -254,8 +255,10 @@ void alarm_look(struct shard *s)
     if (s->id != 0 || (shard_now_ms(s) < s->alarm_at_ms && !atomic_load_explicit(&s->alarm_hurried, memory_order_relaxed))) return;
     atomic_store(&s->alarm_hurried, false);
     uint8_t own = s->settings->node & 63, before = alarms->reports[own];
+    uint64_t compacted_bytes = atomic_exchange(&s->compactions.ended_bytes, 0);
     uint8_t now = (uint8_t)(disk_report(s, before) | (alarm_memory_excess(s, before & ALARM_MEMORY) ? ALARM_MEMORY : 0) |
                             (node_disk_hangs_any(s->node) ? ALARM_STALLED : 0));
+    s->compactions.reserved_bytes -= compacted_bytes;
     bool moved = s->disk_bounds[own] != s->disk_bound_told;
     s->disk_bound_told = s->disk_bounds[own];
     if ((now ^ before) & ALARM_ANY) {

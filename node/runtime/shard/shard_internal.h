@@ -48,7 +48,8 @@ struct reserve {
     struct job job;
     struct fs_reserve *file;
     uint64_t bytes;
-    bool resizing;
+    const char *data_dir;
+    bool resizing, has_new_size, has_backlog_marker;
 };
 
 /* Shard 0's: thrift.c */
@@ -138,7 +139,7 @@ struct shard {
     atomic_ullong unsaved_bytes, stored_bytes; /* engine_disk_usage() ... */
     uint64_t usage_ms;                         /* ... at this time */
     atomic_ullong largest_message;             /* of struct engine_disk_usage */
-    _Atomic uint64_t compacting_bytes;         /* shard 0: of struct store_disk */
+    struct store_compactions compactions;      /* shard 0: of struct store_disk */
     atomic_ullong spare_bytes, loan_bytes;     /* shard 0: of the last struct disk_room_answer */
     uint64_t disk_ceiling;                     /* shard 0: see disk_room_offer() */
     struct disk_baseline disk_baseline;        /* shard 0 */
@@ -246,6 +247,7 @@ void standing_second(struct shard *s);
 /* room.c */
 struct fs_reserve *node_disk_reserve(struct node *n);
 struct disk_room; /* node/runtime/engine/disk_room.h */
+void room_open(struct shard *s);
 void room_look(struct shard *s, const struct disk_room *room);
 
 /* alarm.c */
@@ -254,7 +256,7 @@ uint64_t alarm_memory_excess(const struct shard *s, bool was_low);
 void alarm_hurry_any(struct shard *first);                          /* a log has found no room: shard 0 looks at once */
 bool alarm_disk_figures(void *shard, struct disk_figures *disk);    /* membership_params.measure_disk */
 struct disk_offer alarm_disk_offer(void *shard);                    /* engine_io.disk_offer */
-uint64_t alarm_catch_up_space(void *shard);                         /* engine_io.catch_up_space */
+uint64_t alarm_catch_up_space(void *shard, bool is_needed);         /* engine_io.catch_up_space */
 void alarm_look(struct shard *s);                                   /* in each turn; looks when it is time */
 void alarm_set(struct shard *s, uint8_t node, uint8_t bits);        /* told by a sibling */
 void alarm_heard(struct shard *s, uint8_t node, struct slice told); /* by another node; not empty */

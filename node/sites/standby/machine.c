@@ -345,9 +345,9 @@ static bool prepare(void *self)
     return inner_of(self).ops->prepare && inner_of(self).ops->prepare(inner_of(self).self);
 }
 
-static bool has_readers(void *self)
+static size_t stream_count(void *self)
 {
-    return inner_of(self).ops->has_readers(inner_of(self).self);
+    return inner_of(self).ops->stream_count(inner_of(self).self);
 }
 
 static enum machine_listing list_contents(void *self, uint32_t segment, struct content_name *cursor, struct buf *items)
@@ -374,7 +374,7 @@ struct machine site_machine_as_machine(struct site_machine *m)
                                                  .replay_work = replay_work,
                                                  .small_bytes = small_bytes,
                                                  .consumed_bytes = consumed_bytes,
-                                                 .has_readers = has_readers,
+                                                 .stream_count = stream_count,
                                                  .shares_history = shares_history,
                                                  .relocate = relocate,
                                                  .list_contents = list_contents,

@@ -171,7 +171,7 @@ static bool machine_prepare(void *self)
     return queues_prepare(self);
 }
 
-static bool machine_has_readers(void *self)
+static size_t machine_stream_count(void *self)
 {
     return streams_count(self);
 }
@@ -193,7 +193,7 @@ struct machine queue_machine_as_machine(struct queue_machine *m)
                                            .replay_work = machine_replay_work,
                                            .small_bytes = machine_small_bytes,
                                            .consumed_bytes = machine_consumed_bytes,
-                                           .has_readers = machine_has_readers,
+                                           .stream_count = machine_stream_count,
                                            .relocate = machine_relocate,
                                            .list_contents = machine_list_contents,
                                            .find_contents = machine_find_contents};

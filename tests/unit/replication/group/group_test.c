@@ -121,17 +121,17 @@ static void others_hear_of_it_soon_when_no_entry_follows(void **state)
     others_hear_of_it_after(*state, GROUP_COMMIT_RIDES_MS);
 }
 
-static bool has_readers(void *self)
+static size_t one_stream(void *self)
 {
     (void)self;
-    return true;
+    return 1;
 }
 
 static void and_sooner_when_clients_read_there(void **state)
 {
     struct bench *b = *state;
     struct machine_ops read = counting;
-    read.has_readers = has_readers;
+    read.stream_count = one_stream;
     b->params.machine.ops = &read;
     others_hear_of_it_after(b, GROUP_COMMIT_READ_MS);
 }

@@ -235,6 +235,38 @@ static void the_verification_may_go_below_the_usual_bound(void **state)
     assert_int_equal(p->err.code, 0);
 }
 
+/* Writes the first range on a disk with so much free space. Returns whether the node is asked for its spare files. */
+static bool write_on_short_disk(struct pair *p, uint64_t free_bytes, bool is_dispensable)
+{
+    static struct store_disk disk;
+    struct transfer_range range;
+    disk = (struct store_disk){.free_limit = 4 * checkpoint_bytes(p)};
+    store_close(p->to->store);
+    p->to->files.fs.free_bytes = get_free_bytes;
+    bench_open(p->to);
+    p->to->store->params.disk = &disk;
+    disk_leave_room(p->to->files.disk, free_bytes);
+    open_sink(p);
+    if (is_dispensable) transfer_sink_bound_overdraft(p->sink);
+    assert_true(transfer_sink_next(p->sink, &range));
+    write_range(p, range, read_range(p, range));
+    return disk.transfer_was_short;
+}
+
+static void every_transfer_leaves_a_quarter_of_the_limit(void **state)
+{
+    struct pair *p = *state;
+    assert_true(write_on_short_disk(p, (2 * checkpoint_bytes(p)) - 1, false));
+    assert_int_equal(p->err.code, ERR_NO_SPACE);
+}
+
+static void a_dispensable_transfer_leaves_the_reserve_of_a_full_disk(void **state)
+{
+    struct pair *p = *state;
+    assert_false(write_on_short_disk(p, 1, true));
+    assert_int_equal(p->err.code, ERR_NO_SPACE);
+}
+
 static void a_rebuild_from_a_damaged_source_keeps_the_old_files(void **state)
 {
     struct pair *p = *state;
@@ -649,6 +681,8 @@ int main(void)
         TRANSFER_TEST(a_rebuild_that_fits_keeps_the_old_files),
         TRANSFER_TEST(a_rebuild_that_would_not_fit_anyway_keeps_the_old_files),
         TRANSFER_TEST(a_rebuild_that_lacks_space_replaces_the_old_files),
+        TRANSFER_TEST(every_transfer_leaves_a_quarter_of_the_limit),
+        TRANSFER_TEST(a_dispensable_transfer_leaves_the_reserve_of_a_full_disk),
         TRANSFER_TEST(the_verification_may_go_below_the_usual_bound),
         TRANSFER_TEST(a_rebuild_from_a_damaged_source_keeps_the_old_files),
         cmocka_unit_test(a_finish_that_fails_leaves_a_store_that_opens),

@@ -312,9 +312,9 @@ static void a_machine_has_readers_as_long_as_it_has_a_log(void **state)
     declare(b, LOG + 1);
     checkpoint(b);
     restart(b);
-    assert_true(b->machine.ops->has_readers(b->machine.self));
+    assert_true(b->machine.ops->stream_count(b->machine.self));
     remove_queue(b, LOG, 0);
-    assert_false(b->machine.ops->has_readers(b->machine.self));
+    assert_false(b->machine.ops->stream_count(b->machine.self));
 }
 
 static void a_new_size_limit_keeps_the_newest_messages(void **state)

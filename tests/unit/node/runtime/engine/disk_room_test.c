@@ -137,11 +137,23 @@ static void a_replica_catches_up_only_as_far_as_grants_reach(void **state)
 {
     (void)state;
     struct disk_room r = {.free_bytes = 100 * MIB, .unsaved_bytes = 10 * MIB, .compacting_bytes = 2 * MIB, .limit = 64 * MIB};
-    assert_int_equal(disk_room_catch_up_space(&r), 40 * MIB);
+    assert_int_equal(disk_room_catch_up_space(&r, false), 40 * MIB);
     r.free_bytes = 50 * MIB;
-    assert_int_equal(disk_room_catch_up_space(&r), 0);
+    assert_int_equal(disk_room_catch_up_space(&r, false), 0);
     r.limit = 0;
-    assert_int_equal(disk_room_catch_up_space(&r), UINT64_MAX);
+    assert_int_equal(disk_room_catch_up_space(&r, false), UINT64_MAX);
+}
+
+static void a_needed_replica_leaves_a_quarter_of_the_limit(void **state)
+{
+    (void)state;
+    struct disk_room r = {.free_bytes = 50 * MIB, .unsaved_bytes = 10 * MIB, .reserve_bytes = 20 * MIB, .limit = 64 * MIB};
+    assert_int_equal(disk_room_catch_up_space(&r, true), 24 * MIB);
+    r.free_bytes = 8 * MIB;
+    assert_int_equal(disk_room_catch_up_space(&r, true), 0);
+    r.free_bytes = 0; /* Only another program takes so much. */
+    assert_int_equal(disk_room_catch_up_space(&r, true), 10 * MIB);
+    assert_int_equal(disk_room_catch_up_space(&r, false), 0);
 }
 
 static void below_the_limit_only_the_overdraft_is_granted(void **state)
@@ -215,6 +227,15 @@ static void a_running_checkpoint_does_not_widen_the_overdraft(void **state)
 }
 
 /* Usual settings on a disk of some size: what begins a checkpoint fits into it, or the next file of the log. */
+static void the_reserve_covers_the_checkpoints_of_every_shard(void **state)
+{
+    (void)state;
+    struct disk_room r = {.free_bytes = 100 * GIB, .limit = GIB, .log_file_size = MIB, .checkpoint_log_bytes = MIB, .shard_count = 1};
+    uint64_t bytes = disk_room_reserve(&r, 0);
+    r.shard_count = 3;
+    assert_int_equal(disk_room_reserve(&r, 0), 3 * bytes);
+}
+
 static void the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log(void **state)
 {
     (void)state;
@@ -246,10 +267,12 @@ int main(void)
         cmocka_unit_test(the_reserve_is_not_given_to_another_program),
         cmocka_unit_test(a_backlog_is_told_from_other_causes),
         cmocka_unit_test(a_replica_catches_up_only_as_far_as_grants_reach),
+        cmocka_unit_test(a_needed_replica_leaves_a_quarter_of_the_limit),
         cmocka_unit_test(below_the_limit_only_the_overdraft_is_granted),
         cmocka_unit_test(each_kind_of_message_leaves_space_for_the_next),
         cmocka_unit_test(an_admitted_message_can_be_forwarded),
         cmocka_unit_test(a_running_checkpoint_does_not_widen_the_overdraft),
+        cmocka_unit_test(the_reserve_covers_the_checkpoints_of_every_shard),
         cmocka_unit_test(the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log),
         cmocka_unit_test(bounds_travel_as_exponents),
     };
