@@ -31,6 +31,19 @@ def publish_without_pause(connection, queue, bodies):
     assert not connection.blocked
 
 
+def publish_until_blocked(node, queue):
+    publisher = kit.connect(node)
+    books = kit.Publisher(publisher)
+    for number in range(2000):
+        books.send(queue, b"%*d" % (100000, number))
+        kit.wait_for("a confirm or a block", lambda: books.take(0.05) and not books.unconfirmed or publisher.blocked, interval=0)
+        if publisher.blocked and not books.take(2) and publisher.blocked:
+            break
+    assert publisher.blocked
+    publisher.abort()
+    return books
+
+
 @pytest.mark.timed
 @pytest.mark.parametrize("shortage", ["disk", "memory"])
 def test_a_leader_steps_aside(shortage):
@@ -69,19 +82,31 @@ def test_a_backlog_blocks_before_a_node_falls_behind(victim, smallest):
     with kit.cluster(settings=SMALL_BUDGET) as cluster, small_disks(cluster, dict(zip(cluster.nodes, ("128m", "128m", smallest)))):
         with kit.connected(cluster.nodes[1]) as consumer:
             kit.declare(consumer, "backlog")
-            publisher = kit.connect(cluster.nodes[1])
-            books = kit.Publisher(publisher)
-            for number in range(2000):
-                books.send("backlog", b"%*d" % (100000, number))
-                kit.wait_for("a confirm or a block", lambda: books.take(0.05) and not books.unconfirmed or publisher.blocked, interval=0)
-                if publisher.blocked and not books.take(2) and publisher.blocked:
-                    break
-            assert publisher.blocked
-            publisher.abort()
+            books = publish_until_blocked(cluster.nodes[1], "backlog")
             kit.wait_for("all replicas are current", lambda: all(kit.has_all(node, "backlog") for node in cluster.nodes))
             kit.kill(cluster.nodes[victim])
             assert kit.bodies_of(kit.consume(consumer, "backlog", len(books.confirmed), prefetch=10)) == books.confirmed
             assert min(map(free_bytes, cluster.nodes)) >= DISK_FREE_LIMIT // 2
+            kit.publish(consumer, "backlog", [b"after the alarm"])
+
+
+def test_a_backlog_still_blocks_after_a_restart():
+    """The node with the smaller disk remembers that its own data has raised the alarm, until the queue is drained"""
+    with kit.cluster(settings=SMALL_BUDGET) as cluster, small_disks(cluster, {cluster.nodes[2]: "64m"}):
+        first, _, small = cluster.nodes
+        marker = small.dir / "data" / "backlog"
+        with kit.connected(first) as consumer:
+            kit.declare(consumer, "backlog")
+            publish_until_blocked(first, "backlog")
+            kit.wait_for("the marker", marker.exists)
+            kit.kill(small)
+            # The alarm could otherwise end at the start.
+            (small.dir / "data" / "other.log").write_bytes(bytes(max(0, free_bytes(small) - DISK_FREE_LIMIT * 7 // 8)))
+            kit.start(cluster, small)
+            kit.wait_for("publishers are blocked", lambda: first.get_json("/api/overview")["alarm_blocked_groups"])
+            assert not kit.metric(small, "warren_stepped_aside")
+            consumer.call(1, "queue.purge", queue="backlog")
+            kit.wait_for("the marker is deleted", lambda: not marker.exists())
             kit.publish(consumer, "backlog", [b"after the alarm"])
 
 

@@ -15,6 +15,9 @@ enum alarm {
     /* These are no alarms, but the node cannot stand in for one that has an alarm. */
     ALARM_NEARLY_FULL = 4,
     ALARM_STALLED = 8,
+    /* It accompanies ALARM_DISK if the node's own data has filled the disk. Such a node never steps aside, because it would fall
+     * behind without the space to catch up. */
+    ALARM_BACKLOG = 16,
 };
 
 /* All zeros mean that no node has reported anything. Sets of nodes have one bit for each node ID. */

@@ -12,10 +12,6 @@
 
 struct broker_connection;
 
-/* A further bit of a report. It accompanies ALARM_DISK if the node's own data has filled the disk. Such a node never steps aside,
- * because it would fall behind without the space to catch up. */
-enum { ALARM_BACKLOG = 16 };
-
 /* Records the bits of enum alarm that a node has reported. They are 0 for a node that is disconnected. */
 void alarms_report(struct broker *b, uint8_t node, uint8_t bits, uint64_t now_ms);
 

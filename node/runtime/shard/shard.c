@@ -57,7 +57,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
     fs_posix_throttled(&s->throttled_fs, node_foreground(s->node));
     fs_reserved_init(&s->reserved_fs, &s->throttled_fs, node_disk_reserve(s->node));
     fs_counted_init(&s->fs, &s->reserved_fs.fs);
-    s->disk_ceiling = UINT64_MAX;
+    room_open(s);
     shard_world(s, &s->engine_io);
     fill_membership(s);
     s->engine = engine_create(&(struct engine_params){
