@@ -15,7 +15,7 @@ target_link_libraries(sim_cluster sim_command sim_disk node_protocols_stream nod
 
 add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c swarm/discards.c
     swarm/operator.c swarm/mover.c swarm/parking.c
-    swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c
+    swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c swarm/model_dead_letters.c
     swarm/inspector.c swarm/model_trace.c swarm/model_dispatch.c swarm/model_rate.c swarm/stomp_gateway.c swarm/amqp10_gateway.c
     swarm/model_fair.c swarm/amqp10_message.c swarm/temporary.c mqtt/device.c mqtt/fleet.c mqtt/leftovers.c mqtt/model_deliveries.c
     mqtt/model_order.c mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c
@@ -116,6 +116,7 @@ foreach(scenario rebuild-in-pieces late-queue late-half-message new-witness last
     sim_seeds(${scenario} 1 3 20 warren-sim --swarm --scenario ${scenario} --run 1000)
 endforeach()
 sim_seeds(upgrade 1 20 100 warren-sim --swarm --scenario upgrade)
+sim_seeds(rejections 1 5 100 warren-sim --swarm --scenario rejections)
 sim_seeds(jms 1 5 100 warren-sim --swarm --scenario jms --run 1000)
 sim_seeds(snapshots 1 10 100 warren-sim --swarm --scenario snapshots --run 1000)
 sim_seeds(salvage 1 20 100 warren-sim --swarm --scenario salvage --run 1000)

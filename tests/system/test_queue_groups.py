@@ -64,6 +64,23 @@ def test_clients_notice_only_a_pause():
             assert kit.get(connection, "orders") is None
 
 
+def test_dead_letters_keep_their_order(cluster):
+    """Rejections that a consumer sends together arrive in order, although its deliveries came from several Raft groups"""
+    node, bodies, held = cluster.node(1), kit.numbered(6), []
+    with kit.connected(node) as publisher, kit.connected(node) as consumer:
+        kit.declare(publisher, "dead")
+        kit.declare(publisher, "orders", arguments=dead_letters_to("dead"))
+        consumer.call(1, "basic.consume", queue="orders")
+        for body, group in zip(bodies, (5, 3, 7, 2, 6, 1)):
+            if group_of(node, "orders") != group:
+                move(node, "orders", group=group)
+            kit.publish(publisher, "orders", [body])
+            held += deliveries(consumer, 1)
+        consumer.send(1, "basic.nack", delivery_tag=held[-1].fields["delivery_tag"], multiple=True, requeue=False)
+        consumer.flush()
+        assert kit.bodies_of(kit.consume(publisher, "dead", len(bodies))) == bodies
+
+
 def test_publishes_keep_their_order(cluster):
     """A publisher that does not wait for confirms is not overtaken by its own later messages"""
     node, bodies = cluster.node(1), []

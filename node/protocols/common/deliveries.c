@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "router/vhost_defaults.h"
 
-enum { BATCHES = 16 /* Raft groups whose settlements are collected side by side */ };
+enum { BATCHES = 16 /* Raft groups whose acks are collected side by side */ };
 
 /* Deliveries with consecutive numbers that are settled in the same way. */
 struct settlement_batch {
@@ -108,10 +108,19 @@ static void send_batch(struct deliveries *d, unsigned slot)
     backend->settle(backend->self, d->publisher->channel, b.group, b.first, b.last, b.outcome, spare_acks(d));
 }
 
+static void send_batches(struct deliveries *d)
+{
+    while (d->open_batches) send_batch(d, (unsigned)__builtin_ctz(d->open_batches));
+}
+
+/* Only acks are collected side by side. The deliveries of a queue that has moved name several Raft groups, and the order
+ * of its rejections is the order of its dead letters. */
 static void open_batch(struct deliveries *d, uint32_t group, uint64_t dseq, uint8_t outcome)
 {
     unsigned slot = group % BATCHES;
     if (!d->batches) d->batches = mem_zalloc(BATCHES * sizeof *d->batches);
+    if (d->open_batches && (outcome != SETTLE_ACK || d->batches[__builtin_ctz(d->open_batches)].outcome != SETTLE_ACK))
+        send_batches(d);
     while (d->batches[slot].group) send_batch(d, slot);
     d->batches[slot] = (struct settlement_batch){dseq, dseq, group, outcome};
     d->open_batches |= 1U << slot;
@@ -136,6 +145,6 @@ void deliveries_finish(struct deliveries *d, struct unacked_entry *e, uint8_t ou
 
 void deliveries_flush(struct deliveries *d)
 {
-    while (d->open_batches) send_batch(d, (unsigned)__builtin_ctz(d->open_batches));
+    send_batches(d);
     d->batched = 0;
 }

@@ -14,6 +14,8 @@ enum {
     POLL_GAP_MS = 30,
     READ_SILENCE_MS = 400, /* a final read is complete after this time without a message */
     REUSE_KEY_MS = 5,
+    BATCH_GAP_MS = 200,
+    BATCH_REJECT_PERCENT = 90,
     TRANSACTION_DELIVERIES_MAX = 8,
 };
 
@@ -223,6 +225,7 @@ static void draw_behaviour(struct consumer *c)
     if (s->phase == PHASE_LOAD && (s->plan.relays || c->connection.is_transactional) && random_percent(s->random, 50))
         c->relay_target = plan_draw_queue(&s->plan, queue_of(c)->vhost, s->random);
     if (c->connection.is_transactional && queue_of(c)->deduplicates) c->relay_target = c->queue;
+    if (s->plan.rejects_in_batches) c->mode = CONSUME, c->reject_percent = BATCH_REJECT_PERCENT;
     if (s->phase == PHASE_LOAD) return;
     c->mode = c->number ? READ_ALL : CONSUME;
     c->hold_ms = c->reject_percent = c->requeue_percent = 0;
@@ -435,7 +438,7 @@ static void work(struct consumer *c)
 {
     uint64_t now_ms = swarm_now_ms(c->s);
     if (c->connection.is_transactional) commit_due(c);
-    else settle_due(c);
+    else if (!c->s->plan.rejects_in_batches || now_ms % BATCH_GAP_MS == 0) settle_due(c);
     if (c->acked_key && now_ms >= c->reuse_key_ms && c->s->phase == PHASE_LOAD) reuse_key(c);
     if (c->mode == POLL && !c->polling && now_ms >= c->poll_ms) poll_queue(c);
     if (c->mode == READ_ALL && c->subscribed) c->s->history.read_at_end[c->queue] = true;

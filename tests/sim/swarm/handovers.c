@@ -11,7 +11,8 @@ enum { SEED_PERIOD = 4, SEED_REMAINDER = 2, POLL_MS = 5, BUSY_WEIGHT = 20, RACE_
 static bool is_drawn(const struct swarm *s)
 {
     const struct sim_options *options = &s->w->options;
-    return options->queue_moves || (!options->scenario && s->plan.seed % SEED_PERIOD == SEED_REMAINDER);
+    return options->queue_moves || s->plan.rejects_in_batches ||
+           (!options->scenario && s->plan.seed % SEED_PERIOD == SEED_REMAINDER);
 }
 
 static bool is_forwarded_to(const struct sim_node *n, uint32_t group_count, uint64_t queue)

@@ -25,6 +25,9 @@ bool model_check_origins(const struct history *h, struct finding *finding);
 /* model_order.c: a move keeps the order of messages. */
 bool model_check_order(const struct history *h, struct finding *finding);
 
+/* model_dead_letters.c: the dead letters of a queue arrive in the order of their rejections. */
+bool model_check_dead_letters(const struct history *h, struct finding *finding);
+
 /* model_dispatch.c: consumers receive messages in order, and repetitions are flagged. */
 bool model_check_dispatch(const struct history *h, struct finding *finding);
 

@@ -184,6 +184,7 @@ struct plan {
     uint8_t site;                              /* tells the nodes of several clusters apart */
     bool one_move_route;                       /* all moves in a vhost have the same source and target */
     bool strains_steps;                        /* Purges are frequent, and some consumers have no prefetch count. */
+    bool rejects_in_batches;                   /* Consumers settle at intervals, mostly by rejecting, while queues move. */
     bool limits_deliveries;                    /* limits.c */
     unsigned quota_bytes;                      /* of the first vhost; 0: it has no quota */
     bool has_shortages;                        /* shortage.h */

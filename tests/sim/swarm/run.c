@@ -163,6 +163,7 @@ static void judge(struct swarm *s, struct tally *tally, struct finding *finding)
     for (unsigned i = 0; i < SIM_LOGS && s->w->log_client_count; i++) log_book_judge(s->w->log_books[i]);
     if (!model_check_losses(&s->history, tally, finding) || !model_check_origins(&s->history, finding) ||
         !model_check_order(&s->history, finding) || !model_check_dispatch(&s->history, finding) ||
+        !model_check_dead_letters(&s->history, finding) ||
         !model_check_rates(&s->history, finding) || !fleet_judge(s->fleet, finding) ||
         !transfers_judge(s->transfers, finding) || !model_check_traces(s, tick, finding))
         world_fail(s->w, "%s", finding->text);

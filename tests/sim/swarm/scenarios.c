@@ -373,6 +373,31 @@ static void plan_pair_with_pieces(struct plan *plan)
     plan->bounds.trailing_entries = 3;
 }
 
+/* One batch of rejections has deliveries from before and after a move of their queue. The load does it all. */
+static void rejections(const struct script *script)
+{
+    AWAIT(script, meta_leader(script->s));
+}
+
+/* The first queue dead-letters to the last one, which is read at the end. */
+static void plan_rejections(struct plan *plan)
+{
+    enum { PUBLISH_GAP_MS = 20 };
+    memset(plan->uses, 0, sizeof plan->uses);
+    plan->uses[USE_DEAD_LETTERS] = plan->uses[USE_REJECTS] = plan->rejects_in_batches = true;
+    plan->queue_count = plan->vhosts + 1;
+    for (unsigned q = 0; q < plan->queue_count; q++)
+        plan->queues[q] = (struct queue_plan){
+            .vhost = q % plan->vhosts, .cache_size = NONE, .cache_ttl_ms = NONE, .arguments = settings_none(), .weight = 1};
+    for (unsigned vhost = 0; vhost < plan->vhosts; vhost++) plan->fanout[vhost] = 1U << vhost;
+    plan->queues[0].consumers = 1;
+    plan->queues[0].arguments.dead_letter_exchange = X_DEFAULT;
+    plan->queues[0].arguments.dead_letter_key = plan->vhosts;
+    plan->publish_gap_ms = PUBLISH_GAP_MS;
+    plan->inspects = false;
+    plan->tracing = TRACING_OFF; /* A traced queue does not move. */
+}
+
 const struct scenario *scenario_find(const char *name)
 {
     static const struct scenario scenarios[] = {{"late-queue", late_queue, true, false},
@@ -389,6 +414,7 @@ const struct scenario *scenario_find(const char *name)
                                                 {"held-queue", held_queue, false, false},
                                                 {"full-rebuild", full_rebuild, true, false},
                                                 {"snapshots", reverts, false, false},
+                                                {"rejections", rejections, false, false},
                                                 {"jms", jms, false, false}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
@@ -415,6 +441,7 @@ void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
     plan->replace_failed_after_ms = scenario->has_old_data ? 0 : REPLACE_FAILED_AFTER_MS;
     if (scenario->run == jms) plan->replace_failed_after_ms = 0;
     if (scenario->run == rebuild_in_pieces) plan_pair_with_pieces(plan);
+    if (scenario->run == rejections) plan_rejections(plan);
     if (scenario->run == reverts) reverts_adjust_plan(plan);
     if (scenario->run == full_rebuild) full_rebuild_adjust_plan(plan);
 }
