@@ -144,11 +144,17 @@ static bool would_be_lost(const struct request *r, const struct route_entry *e)
            strncmp(e->pattern, own, sizeof own - 1) != 0;
 }
 
-/* A node that has restarted without a majority would show these as empty or as they were long ago. */
-static bool shows_definitions(const struct route_entry *e)
+/* Until a restarted node has caught up, it would show these as they were long ago, or say that they do not exist. A login
+ * waits for that too, but the local socket needs none. */
+static bool needs_definitions(const struct route_entry *e)
 {
-    static const char *const prefixes[] = {"/api/definitions", "/api/queues",      "/api/exchanges", "/api/bindings",
-                                           "/api/users",       "/api/permissions", "/api/policies",  "/api/parameters"};
+    static const char *const prefixes[] = {
+        "/api/definitions",      "/api/queues",         "/api/exchanges",         "/api/bindings",
+        "/api/users",            "/api/permissions",    "/api/topic-permissions", "/api/policies",
+        "/api/operator-policies", "/api/parameters",    "/api/vhost",             "/api/user-limits",
+        "/api/consumers/",       "/api/stream/",        "/api/messages/",         "/api/half-messages",
+        "/api/mqtt/",            "/api/kafka/",         "/api/aliveness-test/",   "/api/cluster/messages/",
+        "/api/cluster/mqtt-sessions/"};
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
         if (!strncmp(e->pattern, prefixes[i], strlen(prefixes[i]))) return true;
     return false;
@@ -181,7 +187,7 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
     } else if (would_be_lost(r, e)) {
         answer_error(a, 503, "service_unavailable",
                      "this node has been reset or removed; run warrenctl start_app first");
-    } else if (r->trusted && r->method == HTTP_GET && shows_definitions(e) && !majority_await_topology(r->http)) {
+    } else if (r->trusted && needs_definitions(e) && !majority_await_topology(r->http)) {
         majority_refuse(r->http, a);
     } else if ((refusal = refusal_by_site(r, e))) {
         answer_error(a, 503, "service_unavailable", refusal);
