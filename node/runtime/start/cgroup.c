@@ -31,11 +31,16 @@ static uint64_t read_number(const char *folder, const char *name, unsigned colum
     return number > 0 ? (uint64_t)number : 0;
 }
 
+/* Above memory.high, the kernel slows a process down until it all but stops, so that is a limit too. */
 static uint64_t read_memory(const char *folder)
 {
-    uint64_t bytes = read_number(folder, "memory.max", 0);
-    if (!bytes) bytes = read_number(folder, "memory.limit_in_bytes", 0);
-    return bytes ? bytes : CGROUP_UNLIMITED;
+    static const char *const names[] = {"memory.max", "memory.high", "memory.limit_in_bytes"};
+    uint64_t lowest = CGROUP_UNLIMITED;
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        uint64_t bytes = read_number(folder, names[i], 0);
+        if (bytes) lowest = u64_min(lowest, bytes);
+    }
+    return lowest;
 }
 
 static uint64_t read_cores(const char *folder)

@@ -109,6 +109,21 @@ static void the_lowest_limit_of_version_2_applies(void **state)
     expect(t, 1000, 2);
 }
 
+static void memory_high_is_a_limit_too(void **state)
+{
+    const struct tree *t = *state;
+    put(t, "own", "0::/slice/service\n");
+    put(t, "fs/slice/service/memory.max", "3000\n");
+    put(t, "fs/slice/service/memory.high", "max\n");
+    expect(t, 3000, CGROUP_UNLIMITED);
+    put(t, "fs/slice/service/memory.high", "4000\n");
+    expect(t, 3000, CGROUP_UNLIMITED);
+    put(t, "fs/slice/service/memory.high", "2000\n");
+    expect(t, 2000, CGROUP_UNLIMITED);
+    put(t, "fs/slice/memory.high", "1000\n");
+    expect(t, 1000, CGROUP_UNLIMITED);
+}
+
 static void each_controller_of_version_1_has_its_own_path(void **state)
 {
     const struct tree *t = *state;
@@ -159,6 +174,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(missing_and_malformed_files_set_no_limit, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_container_has_its_limits_at_the_root, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_lowest_limit_of_version_2_applies, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(memory_high_is_a_limit_too, set_up, tear_down),
         cmocka_unit_test_setup_teardown(each_controller_of_version_1_has_its_own_path, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_container_may_see_the_path_on_its_host, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_path_outside_the_namespace_is_not_followed, set_up, tear_down),
