@@ -6,6 +6,7 @@
 #include "router/handover.h"
 #include "router/queue_changes.h"
 #include "router/registry_changes.h"
+#include "router/restores.h"
 #include "router/site.h"
 
 enum { VERSION = 6, VERSION_WITH_SITE = 7, COST_RECORD = 400 /* ns, for the fiber */ };
@@ -265,6 +266,7 @@ int topology_restore(struct topology *t, struct slice bytes, struct err *err)
     }
     ok = ok && has_step == (topology_level(fresh) >= LEVEL_OF_VERSION_1);
     if (ok) {
+        fresh->restores = t->restores + 1;
         struct topology old = *t;
         *t = *fresh;
         *fresh = old;
@@ -279,6 +281,11 @@ int topology_restore(struct topology *t, struct slice bytes, struct err *err)
     return ok ? 0
               : (int)err_set(err, ERR_FORMAT, "topology: damaged near byte %zu of %zu", bytes.size - reader_left(&r),
                              bytes.size);
+}
+
+uint64_t topology_restores(const struct topology *t)
+{
+    return t->restores;
 }
 
 void topology_reset(struct topology *t)

@@ -127,6 +127,7 @@ struct life {
 struct topology {
     uint32_t group_count, spare_count; /* spare groups have the numbers above */
     uint64_t index, version, last_queue_id, serial, walk;
+    uint64_t restores; /* of this copy (restores.h) */
     struct map_str vhosts;
     struct map_u64 queues_by_id;
     struct map_u64 handovers; /* by ID: the records of the queues that are moving */

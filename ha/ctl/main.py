@@ -6,7 +6,7 @@ import sys
 from . import commands
 from .cli import escape, formatters, options, redact, values
 from .cli.call import Call
-from .cli.outcome import OK, SOFTWARE, USAGE, BadUsage, Failure, TimedOut, Unreachable
+from .cli.outcome import OK, SOFTWARE, TEMPORARY, USAGE, BadUsage, Failure, TimedOut, Unreachable
 from .client import local_nodes, target
 
 INTERRUPTED = 130
@@ -85,7 +85,10 @@ def run_command(tool, command, words):
         options.check(wrong)
         call = Call(command, tool, rest[1:], found)
         validate(call)
-        return carry_out(call)
+        code = carry_out(call)
+        if call.omitted_nodes:
+            raise Failure(f"the result is incomplete, because these nodes did not respond: {call.omitted_nodes}. Try again", TEMPORARY)
+        return code
     except BadUsage as error:
         given = redact.shown_arguments(words, command.name, command.usage)
         complain(f"Error (argument validation): {error.text}\nArguments given:\n\t{given}\n\n"

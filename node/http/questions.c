@@ -45,7 +45,7 @@ bool question_list(struct http *h, struct slice question, struct sink sink)
 {
     struct slice rest = question, word = next_line(&rest);
     struct view view = view_of_line(next_line(&rest));
-    if (slice_is(word, "connections")) connections_here(h, &view, sink);
+    if (slice_is(word, "connections")) connections_here(h, &view, rest, sink);
     else if (slice_is(word, "channels")) channels_here(h, &view, sink);
     else if (slice_is(word, "consumers")) consumers_here(h, sink);
     else if (slice_is(word, "queues")) queues_here(h, &view, rest, sink);

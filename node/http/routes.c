@@ -17,10 +17,12 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/majority.h"
 #include "node/http/state/read_barrier.h"
+#include "node/http/state/shards.h"
 #include "node/http/state/site.h"
 #include "node/http/stats/stats.h"
 #include "node/runtime/shard/redundancy.h"
 #include "router/json.h"
+#include "router/restores.h"
 
 enum { MESSAGE_TEXT_FACTOR = 3 /* An exported message can have its body twice, in base64. */ };
 
@@ -130,10 +132,36 @@ static void audit(struct request *r, const struct route_audit *audited, const st
     audit_report(r, e);
 }
 
+static void withdraw(struct answer *a, const char *reason)
+{
+    if (a->stream.self) a->stream.close(a->stream.self, false, 0, 0);
+    buf_close(&a->body);
+    mem_free(a->location);
+    *a = (struct answer){.content_type = "application/json"};
+    answer_error(a, 503, "service_unavailable", reason);
+}
+
+static void count_restores(struct shard *s, void *count)
+{
+    *(uint64_t *)count = topology_restores(broker_topology(shard_broker(s)));
+}
+
+/* A walk over exchanges or bindings has gaps if a snapshot replaces the topology meanwhile. Returns 0 for other requests. */
+static uint64_t restores_that_matter(const struct request *r, const struct route_entry *e)
+{
+    uint64_t count = 0;
+    if (r->method == HTTP_GET &&
+        (strstr(e->pattern, "/exchanges") || strstr(e->pattern, "/bindings") || strstr(e->pattern, "/definitions")))
+        shard_call_any(node_shard(r->http->params.node, 0), count_restores, &count);
+    return count;
+}
+
 static void handle(struct request *r, const struct route_entry *e, struct answer *a)
 {
     if (e->reads_replicas && r->method == HTTP_GET && (r->view.stats || r->view.totals)) read_barrier_wait(r->http);
+    uint64_t restores = restores_that_matter(r, e);
     e->handlers[r->method](r, a);
+    if (restores_that_matter(r, e) != restores) withdraw(a, "this node has just caught up with the cluster; try again");
 }
 
 /* A blank node keeps nothing. */
@@ -202,15 +230,6 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
         else if (!e->guard || e->guard(r, a)) handle(r, e, a);
         audit(r, &e->audit, a);
     }
-}
-
-static void withdraw(struct answer *a, const char *reason)
-{
-    if (a->stream.self) a->stream.close(a->stream.self, false, 0, 0);
-    buf_close(&a->body);
-    mem_free(a->location);
-    *a = (struct answer){.content_type = "application/json"};
-    answer_error(a, 503, "service_unavailable", reason);
 }
 
 /* Neither a refusal nor a listing with gaps may pass for a definite answer. */

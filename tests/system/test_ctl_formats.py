@@ -197,10 +197,12 @@ class Answers:
         self.added = []
 
     def get(self, path):
-        if path == "/api/nodes":
-            return [{"name": f"n{i}", "running": i < 5} for i in range(1, 6)]
-        return [{"vhost": "/", "name": name, "members": members}
-                for name, members in (("few", ["n2"]), ("enough", ["n1", "n2", "n3"]), ("more", ["n1", "n2", "n3", "n5"]))]
+        assert path == "/api/nodes"
+        return [{"name": f"n{i}", "running": i < 5} for i in range(1, 6)]
+
+    def get_in_parts(self, _):
+        queues = (("few", ["n2"]), ("enough", ["n1", "n2", "n3"]), ("more", ["n1", "n2", "n3", "n5"]))
+        return {}, [json.dumps([{"vhost": "/", "name": name, "members": members} for name, members in queues]).encode()]
 
     def post(self, path, body):
         if body["node"] == "n4":

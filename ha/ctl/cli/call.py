@@ -23,6 +23,7 @@ class Call:
         self.formatter = options.get("formatter")
         self.quiet = bool(options.get("quiet") or options.get("silent"))
         self.timeout = options.get("timeout") or command.default_timeout
+        self.omitted_nodes = ""     # those whose part of a listing is missing
         self._located = self._api = self._node = None
 
     @property

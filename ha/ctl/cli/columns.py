@@ -3,6 +3,19 @@
 from .values import Arguments, Atom, Term, pid_of
 
 
+def reads(*fields):
+    """Names the fields that a column is made from, unless that is only the field of its own name."""
+    def mark(value):
+        value.fields = fields
+        return value
+    return mark
+
+
+def fields_of(table, columns):
+    """The fields of the API's objects that these columns need."""
+    return [name for column in columns for name in getattr(table[column], "fields", (column,))]
+
+
 def field(name=None, kind=None):
     """A column that is a field of the API's object, under another name if need be."""
     def value(row, column):
@@ -10,21 +23,24 @@ def field(name=None, kind=None):
         if found in (None, "", "undefined"):
             return "" if name == "" else None
         return kind(found) if kind else found
-    return value
+    return reads(name)(value) if name else value
 
 
 def nodes(*names):
+    @reads(*names)
     def value(row, _):
         found = next((row[name] for name in names if row.get(name)), None)
         return [Atom(node) for node in found] if found else None
     return value
 
 
+@reads("leader", "node", "vhost", "name")
 def queue_pid(row, _):
     node = row.get("leader") or row.get("node")
     return pid_of(node, f"{row['vhost']}/{row['name']}") if node else None
 
 
+@reads("owner_pid_details")
 def owner_pid(row, _):
     owner = row.get("owner_pid_details") or {}
     return connection_pid(owner) if owner.get("name") else None
@@ -33,16 +49,19 @@ def owner_pid(row, _):
 def replica_pids(*names):
     replicas = nodes(*names)
 
+    @reads(*names, "vhost", "name")
     def value(row, column):
         found = replicas(row, column)
         return [pid_of(node, f"{row['vhost']}/{row['name']}") for node in found] if found else None
     return value
 
 
+@reads("node", "name")
 def connection_pid(row, _=None):
     return pid_of(row.get("node", "node"), row["name"])
 
 
+@reads("connection_details", "node", "name", "number")
 def channel_pid(row, _=None):
     details = row.get("connection_details") or {}
     node = row.get("node") or details.get("node", "node")
@@ -50,11 +69,13 @@ def channel_pid(row, _=None):
     return pid_of(node, details.get("name") or name.rpartition(" (")[0], row.get("number", name))
 
 
+@reads("connection_details", "node", "name")
 def channel_connection(row, _):
     details = row.get("connection_details") or {}
     return pid_of(row.get("node", "node"), details.get("name") or row["name"].rpartition(" (")[0])
 
 
+@reads("channel_details")
 def consumer_channel(row, _):
     return channel_pid(row.get("channel_details") or {"name": ""})
 
@@ -70,13 +91,14 @@ HALF_MESSAGE = {name: field() for name in (
     "id", "user", "vhost", "exchange", "routing_key", "bytes", "age_ms", "check_queue", "asked", "checks", "next_ms", "node")}
 
 
+@reads("exclusive", "owner_pid_details")
 def exclusive(row, _):
     return bool(row.get("exclusive") or (row.get("owner_pid_details") or {}).get("name"))
 
 
 def ledger(name):
     """A column from a queue's ledger."""
-    return lambda row, _: row.get("ledger", {}).get(name)
+    return reads("ledger")(lambda row, _: row.get("ledger", {}).get(name))
 
 
 _same = field()
@@ -87,7 +109,7 @@ def _arguments_or_none(row, _):
 
 
 def _binding_end(name):
-    return lambda row, _: row.get(name) or ""
+    return reads(name)(lambda row, _: row.get(name) or "")
 
 
 QUEUE = {
@@ -140,7 +162,7 @@ CHANNEL = {
     "global_prefetch_count": _same, "state": field("state", Atom), "node": field("node", Atom),
 }
 CONSUMER = {
-    "queue_name": lambda row, _: (row.get("queue") or {}).get("name", ""), "channel_pid": consumer_channel,
+    "queue_name": reads("queue")(lambda row, _: (row.get("queue") or {}).get("name", "")), "channel_pid": consumer_channel,
     "consumer_tag": _same, "ack_required": _same, "prefetch_count": _same, "active": _same,
     "activity_status": field("activity_status", Atom), "arguments": _arguments_or_none, "exclusive": _same,
 }

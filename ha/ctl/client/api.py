@@ -82,6 +82,17 @@ class Api:
 
     def exchange(self, method, path, body=None, headers=None):
         """(status, body) whatever the status is."""
+        status, _, answer = self._request(method, path, body, headers)
+        return status, answer
+
+    def get_in_parts(self, path):
+        """Returns the headers of a success, and its body as an iterator of bytes; raises Refused otherwise."""
+        status, headers, answer = self._request("GET", path, None, None, in_parts=True)
+        if status != 200:
+            raise Refused(status, self._reason(status, bytes(answer), "GET", path), "GET", path)
+        return headers, answer
+
+    def _request(self, method, path, body, headers, in_parts=False):
         timeout = self.timeout
         if self.deadline is not None:
             timeout = min(timeout, self.deadline - time.monotonic())
@@ -97,13 +108,13 @@ class Api:
         if body is not None:
             data = body if isinstance(body, (bytes, memoryview)) else json.dumps(body).encode()
             all_headers["Content-Type"] = "application/json"
-        status, _, answer = self.connection.request(method, path, {**all_headers, **(headers or {})}, data, timeout)
+        status, answer_headers, answer = self.connection.request(method, path, {**all_headers, **(headers or {})}, data, timeout, in_parts)
         if (status == 401 or (status == 503 and b'"no_majority"' in answer)) and self.find_socket:
             local, self.find_socket = self.find_socket(self.connection), None
             if local:
                 self.connection, self.username, self.password = local, None, None
-                return self.exchange(method, path, body, headers)
-        return status, answer
+                return self._request(method, path, body, headers, in_parts)
+        return status, answer_headers, answer
 
     def call(self, method, path, body=None, headers=None):
         """The decoded answer of a success, None when it is empty; raises Refused otherwise."""

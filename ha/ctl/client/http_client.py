@@ -48,18 +48,20 @@ class Connection:
         self.socket, self.rest = None, b""
         self.buffer = None      # a memoryview. A body that fits is returned as a part of it, valid until the next request.
 
-    def request(self, method, path, headers, body, timeout):
-        """Gives (status, headers with small names, body). Raises Unreachable or TimedOut."""
+    def request(self, method, path, headers, body, timeout, in_parts=False):
+        """Gives (status, headers with small names, body). Raises Unreachable or TimedOut.
+
+        With `in_parts`, the body of a 200 is an iterator of bytes. Other requests may be made before it has ended."""
         if self._was_closed():
             self.close()
         fresh = self.socket is None
         try:
-            return self._attempt(method, path, headers, body, timeout)
+            return self._attempt(method, path, headers, body, timeout, in_parts)
         except (ConnectionError, EOFError) as error:
             self.close()
             if fresh or method != "GET":
                 raise Unreachable(self.url(), str(error) or "the connection was closed") from None
-        return self._attempt_again(method, path, headers, body, timeout)
+        return self._attempt_again(method, path, headers, body, timeout, in_parts)
 
     def _was_closed(self) -> bool:
         """Servers close an idle connection, RabbitMQ after 5 seconds, and a request that changes something cannot be repeated."""
@@ -118,7 +120,7 @@ class Connection:
             # A plain HTTP server replies, closes or keeps waiting, depending on the random bytes of the handshake.
             raise OSError(INTERRUPTED) from None
 
-    def _attempt(self, method, path, headers, body, timeout):
+    def _attempt(self, method, path, headers, body, timeout, in_parts):
         if self.socket is None:
             self._open(timeout)
         host = "localhost" if self.scheme == "unix" else f"{self.host}:{self.port}"
@@ -131,7 +133,7 @@ class Connection:
         try:
             for part in (head, body) if len(body or b"") > READ_SIZE else (head + (body or b""),):
                 self._send(part)
-            return self._read_response(method)
+            return self._read_response(method, in_parts)
         except TimeoutError:
             self.close()
             raise TimedOut() from None
@@ -142,7 +144,7 @@ class Connection:
         while rest:
             rest = rest[self.socket.send(rest[:READ_SIZE]):]
 
-    def _read_response(self, method):
+    def _read_response(self, method, in_parts):
         while b"\r\n\r\n" not in self.rest:
             if len(self.rest) > HEAD_MAX:
                 raise Unreachable(self.url(), "the response is not HTTP; check that this is the management port")
@@ -155,11 +157,35 @@ class Connection:
         headers = {name.strip().lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
         status = int(words[1])
         if status == 100:
-            return self._read_response(method)
+            return self._read_response(method, in_parts)
+        if in_parts and status == 200:
+            reader = Connection(self.scheme, self.host, self.port)
+            reader.socket, reader.rest, self.socket, self.rest = self.socket, self.rest, None, b""
+            return status, headers, reader._read_parts(headers, self)
         body = b"" if method == "HEAD" or status in (204, 304) else self._read_body(headers)
         if headers.get("connection", "").lower() == "close":
             self.close()
         return status, headers, body
+
+    def _read_parts(self, headers, lender):
+        """Gives the socket back at the end, because a new one might reach another node behind a load balancer."""
+        try:
+            if "content-length" in headers:
+                left = int(headers["content-length"])
+                while left:
+                    part = self._take(min(left, READ_SIZE))
+                    left -= len(part)
+                    yield part
+            else:
+                yield self._read_body(headers)
+            if lender.socket is None and headers.get("connection", "").lower() != "close":
+                lender.socket, self.socket = self.socket, None
+        except TimeoutError:
+            raise TimedOut() from None
+        except (OSError, EOFError):
+            raise Unreachable(self.url(), "the connection was closed before the response was complete") from None
+        finally:
+            self.close()
 
     def _read_body(self, headers):
         if headers.get("transfer-encoding", "").lower() == "chunked":

@@ -8,8 +8,8 @@ from ..cli.call import Call
 from ..cli.formatters import Message, Report, Rows
 from ..cli.outcome import BadUsage, Failure, Refused
 from ..client import target
+from ..client.listings import items
 from ..commands import OWN, command
-from ..queues.listing import pages
 from ..recovery.integrity_text import size
 from .cluster import members_of
 
@@ -72,8 +72,8 @@ def group_rows(call: Call, report: Json) -> Rows:
     names = {member["id"]: member["name"] for member in members_of(call) or []}
     figures = {group["group"]: group for group in report.get("groups", [])}
     queues: dict[int, int] = {}
-    for queue in pages(call, "/api/queues", ("group",)):
-        queues[queue.get("group")] = queues.get(queue.get("group"), 0) + 1
+    for queue in items(call, "/api/queues", ("group",)):
+        queues[queue["group"]] = queues.get(queue["group"], 0) + 1
     rows = [{**figures.get(group["group"], {}), "group": group["group"], "leader": names.get(group["leader"], ""),
              "replicas": [names.get(number, str(number)) for number in group["placement"]],
              "queues": queues.get(group["group"], 0)} for group in call.api.get("/api/cluster/groups")]

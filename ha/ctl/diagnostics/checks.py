@@ -8,6 +8,7 @@ from ..cli.outcome import Failure, Refused, Unreachable
 from ..client import facts
 from ..client.api import path_of
 from ..client.doubts import warn_if_stale
+from ..client.listings import items
 from ..commands import DIAGNOSTICS, OWN, QUEUES, command
 
 SECTION = "Monitoring, observability and health checks"
@@ -273,10 +274,9 @@ critical("check_if_node_is_mirror_sync_critical", "/api/health/checks/node-is-mi
        words=(0, 1), switches={"across-all-vhosts": bool})
 def check_for_quorum_queues_without_an_elected_leader(call):
     import re
-    from ..queues.listing import pages
     path = "/api/queues" if call.option("across-all-vhosts") else path_of("queues", call.vhost)
     pattern = call.words[0] if call.words else ""
-    leaderless = [queue["name"] for queue in pages(call, path)
+    leaderless = [queue["name"] for queue in items(call, path, ("name", "leader", "node"))
                   if re.search(pattern, queue["name"]) and not (queue.get("leader") or queue.get("node"))]
     if leaderless:
         raise Failure(f"Queues without an elected leader: {', '.join(map(format, leaderless))}",

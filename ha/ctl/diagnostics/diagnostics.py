@@ -8,6 +8,7 @@ from ..cli.formatters import Message, Report, Rows, bright
 from ..cli.outcome import DATA, Failure
 from ..client import facts, target
 from ..client.api import path_of
+from ..client.listings import items
 from ..commands import CTL, DIAGNOSTICS, command
 
 SECTION = "Monitoring, observability and health checks"
@@ -225,10 +226,9 @@ def sizes_of(api):
 @diagnostic("maybe_stuck", "", "Lists queues that have no leader, and reports if the node is not ready",
             lambda call: f"Checking node {call.node_or_url()} for stuck queues...")
 def maybe_stuck(call):
-    from ..queues.listing import pages
     ready, why = call.is_ready()
     stuck = [f"queue '{queue['name']}' in vhost '{queue['vhost']}' has no leader"
-             for queue in pages(call, path_of("queues"))
+             for queue in items(call, path_of("queues"), ("vhost", "name", "leader", "node"))
              if not (queue.get("leader") or queue.get("node"))]
     return Message("\n".join(([] if ready else [f"the node is not ready: {why}"]) + stuck)
                    or "Nothing seems to be stuck")

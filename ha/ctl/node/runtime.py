@@ -6,12 +6,11 @@ from ..cli.columns import connection_pid
 from ..cli.formatters import Message, Rows
 from ..cli.outcome import Failure, Refused
 from ..client.api import path_of
+from ..client.listings import items, own_connections
 from ..commands import CTL, DIAGNOSTICS, command
-from ..queues.listing import pages
 
 SECTION = "Operations"
 CONFIGURATION = "Configuration and Environment"
-COLUMNS = ("name", "node", "user", "vhost")
 
 
 def close(call, connection, reason):
@@ -36,9 +35,11 @@ def header_text(text):
                     "close one connection, whichever node it is on")])
 def close_connection(call):
     wanted, reason = call.words
-    found = [connection for connection in pages(call, "/api/connections", COLUMNS)
+    found = [connection for connection in items(call, "/api/connections", ("name", "node"))
              if wanted in (connection["name"], connection_pid(connection))]
-    if not found and not wanted.startswith("<"):
+    if found:
+        call.omitted_nodes = ""
+    elif not wanted.startswith("<") and not call.omitted_nodes:
         raise Failure(f'Error:\n{{:invalid_pid_syntax, "{wanted}"}}')
     for connection in found:
         close(call, connection, reason)
@@ -62,8 +63,8 @@ def all_banner(call):
          examples=[("close_all_connections --global -n warren@a --per-connection-delay 10 'maintenance'",
                     "close one node's connections 10 ms apart, so that its clients reconnect gradually")])
 def close_all_connections(call):
-    found = [connection for connection in pages(call, "/api/connections", COLUMNS)
-             if (connection["node"] == call.node if call.option("global") else connection["vhost"] == call.vhost)]
+    found = own_connections(call) if call.option("global") else [
+        connection for connection in items(call, "/api/connections", ("name", "vhost")) if connection["vhost"] == call.vhost]
     limit = call.option("limit", 0)
     return closed(call, found[:limit] if limit > 0 else found, call.words[0])
 
@@ -81,7 +82,7 @@ def closed(call, connections, reason):
          banner=lambda call: f"Closing connections of user {call.words[0]}, reason: {call.words[1]}...")
 def close_all_user_connections(call):
     user, reason = call.words
-    for connection in [found for found in pages(call, "/api/connections", COLUMNS) if found["user"] == user]:
+    for connection in [found for found in items(call, "/api/connections", ("name", "user")) if found["user"] == user]:
         close(call, connection, reason)
 
 

@@ -11,8 +11,9 @@ from ..cli.progress import Progress
 from ..client import facts
 from ..client.api import path_of
 from ..cluster.cluster import members_of, number_of
+from ..client.listings import own_connections
 from ..commands import CTL, UPGRADE, command
-from ..queues.listing import pages
+from .runtime import close
 
 SECTION = "Nodes"
 STOP_TIMEOUT = 120.0
@@ -209,11 +210,6 @@ def is_back_in_service(call):
     return is_ready, reason
 
 
-def own_connections(call):
-    return [connection for connection in pages(call, "/api/connections", ("name", "node"))
-            if connection["node"] == call.node]
-
-
 @command("stop_app", "",
          "Closes the node's client connections, suspends its listeners and transfers its leadership. The process keeps running",
          SECTION, default_timeout=STOP_TIMEOUT, banner=lambda call: f"Stopping rabbit application on node "
@@ -223,11 +219,7 @@ def stop_app(call):
     call.api.post("/api/this-node/listeners/suspend?stop_links=true")
     drain_if_possible(call)
     for connection in own_connections(call):
-        try:
-            call.api.delete(path_of("connections", connection["name"]), headers={"X-Reason": "node stop requested"})
-        except Refused as refused:
-            if refused.status != 404:
-                raise
+        close(call, connection, "node stop requested")
 
 
 @command("start_app", "", "Puts the node back into service after stop_app", SECTION, default_timeout=START_TIMEOUT,

@@ -6,8 +6,9 @@ from ..cli import columns
 from ..cli.call import Call
 from ..cli.formatters import Rows
 from ..cli.values import Atom, Term
+from ..client.listings import items
 from ..commands import CTL, command
-from ..queues.listing import SECTION, check_columns, pages
+from ..queues.listing import SECTION, check_columns
 
 Found = dict[str, typing.Any]
 DEFAULT = ("client_id", "conn_name")
@@ -34,5 +35,5 @@ COLUMNS = {**columns.CONNECTION, "client_id": client_id, "conn_name": columns.fi
          examples=[("list_mqtt_connections client_id user protocol timeout", "show each client's user, MQTT version and keep-alive")])
 def list_mqtt_connections(call: Call) -> Rows:
     shown = sorted(COLUMNS) if call.option("verbose") else check_columns(call, COLUMNS) or list(DEFAULT)
-    found = [row for row in pages(call, "/api/connections") if "MQTT" in row.get("protocol", "").split()]
+    found = (row for row in items(call, "/api/connections") if "MQTT" in row.get("protocol", "").split())
     return Rows(shown, [columns.row_of(COLUMNS, shown, row) for row in found], listing=True)

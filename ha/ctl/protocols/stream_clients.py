@@ -8,8 +8,9 @@ from ..cli.formatters import Message, Rows
 from ..cli.outcome import Failure
 from ..cli.values import Arguments, Atom
 from ..client.api import path_of
+from ..client.listings import items
 from ..commands import CTL, STREAMS, command
-from ..queues.listing import check_columns, pages
+from ..queues.listing import check_columns
 from ..queues.streams import GROUP, GROUP_SWITCHES, check_group
 
 SECTION = "Streams"
@@ -70,16 +71,16 @@ def listing(name: str, about: str, usage: str, table: dict[str, Column], default
 def connections(call: Call, shown: list[str]) -> typing.Iterator[Found]:
     readers: dict[str, int] = {}
     if "subscriptions" in shown:
-        for row in pages(call, path_of("stream", "consumers")):
+        for row in items(call, path_of("stream", "consumers")):
             name = row["connection_details"]["name"]
             readers[name] = readers.get(name, 0) + 1
-    for row in pages(call, path_of("stream", "connections")):
+    for row in items(call, path_of("stream", "connections")):
         yield {**row, "subscriptions": readers.get(row["name"], 0)}
 
 
 def of_vhost(what: str) -> typing.Callable[[Call, list[str]], typing.Iterable[Found]]:
     def find(call: Call, _: list[str]) -> typing.Iterator[Found]:
-        yield from pages(call, path_of("stream", what, call.vhost))
+        yield from items(call, path_of("stream", what, call.vhost))
     return find
 
 
@@ -99,7 +100,7 @@ listing("list_stream_consumers", "Lists all stream consumers for a vhost", "[--v
 def members_of(call: Call) -> dict[tuple[str, str], list[Found]]:
     """Consumers of each group, by stream and name."""
     groups: dict[tuple[str, str], list[Found]] = {}
-    for row in pages(call, path_of("stream", "consumers", call.vhost)):
+    for row in items(call, path_of("stream", "consumers", call.vhost)):
         properties = row.get("properties") or {}
         if properties.get("single-active-consumer") == "true":
             groups.setdefault((row["queue"]["name"], properties.get("name", "")), []).append(row)

@@ -2,13 +2,13 @@
 
 from ..cli import columns
 from ..cli.formatters import Rows
-from ..cli.outcome import BadUsage, Refused
+from ..cli.outcome import BadUsage
 from ..client.api import path_of
+from ..client.listings import items
 from ..commands import CTL, DIAGNOSTICS, command
 
 SECTION = "Monitoring, observability and health checks"
 BOTH = (CTL, DIAGNOSTICS)
-PAGE_SIZE = 500     # rows asked for at once
 CONSUMER_DEFAULT = ("queue_name", "channel_pid", "consumer_tag", "ack_required", "prefetch_count", "active",
                     "arguments")
 CONSUMER_ORDER = CONSUMER_DEFAULT[:6] + ("activity_status", "arguments", "exclusive")
@@ -24,25 +24,6 @@ def check_columns(call, known):
     return list(dict.fromkeys(named))
 
 
-def pages(call, path, names=None):
-    """All items of a listing, page by page: a large cluster must not have to answer with one huge text."""
-    page, query = 1, f"&columns={','.join(names)}" if names else ""
-    while True:
-        try:
-            found = call.api.get(f"{path}?page={page}&page_size={PAGE_SIZE}{query}")
-        except Refused as refused:
-            if refused.status == 404 and path.count("/") > 2 and not call.has_vhost():
-                return
-            raise
-        if isinstance(found, list):
-            yield from found
-            return
-        yield from found["items"]
-        if page >= found.get("page_count", 1):
-            return
-        page += 1
-
-
 def listing(name, about, usage, table, default, path, banner, in_vhost=True, order=None, select=None, switches=None,
             details=(), examples=()):
     """A command that lists a kind of thing. `order`: columns stand in this order whatever the words say."""
@@ -50,8 +31,8 @@ def listing(name, about, usage, table, default, path, banner, in_vhost=True, ord
         asked = check_columns(call, table) or list(default)
         shown = [column for column in order if column in asked] if order else asked
         where = path_of(path, call.vhost) if in_vhost else path_of(path)
-        rows = [row for row in pages(call, where) if select is None or select(call, row)]
-        return Rows(shown, [columns.row_of(table, shown, row) for row in rows], listing=True)
+        found = items(call, where, columns.fields_of(table, shown) + list(select.fields if select else ()))
+        return Rows(shown, (columns.row_of(table, shown, row) for row in found if select is None or select(call, row)), listing=True)
 
     usage += "[--no-table-headers] [<column> ...] [--timeout <timeout>]"
     usage = f"[--vhost <vhost>] {usage}" if in_vhost else usage
@@ -61,6 +42,7 @@ def listing(name, about, usage, table, default, path, banner, in_vhost=True, ord
                    examples=examples)(run)
 
 
+@columns.reads("leader", "node", "state")
 def queue_is_wanted(call, queue):
     if call.option("local") and (queue.get("leader") or queue.get("node")) != call.node:
         return False
@@ -116,6 +98,6 @@ listing("list_half_messages", "Lists half messages that have not been committed 
 def list_unresponsive_queues(call):
     """A queue answers when its group has a leader."""
     shown = check_columns(call, columns.QUEUE) or ["name"]
-    silent = [queue for queue in pages(call, path_of("queues", call.vhost))
+    silent = [queue for queue in items(call, path_of("queues", call.vhost), columns.fields_of(columns.QUEUE, [*shown, "state"]))
               if queue.get("state") in ("down", "stopped", "minority")]
     return Rows(shown, [columns.row_of(columns.QUEUE, shown, queue) for queue in silent], listing=True)

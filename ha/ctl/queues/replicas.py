@@ -8,9 +8,9 @@ from ..cli.formatters import Message, Rows
 from ..cli.outcome import DATA, BadUsage, Failure, Refused
 from ..client.api import path_of
 from ..client.doubts import warn_if_stale
+from ..client.listings import items
 from ..commands import DIAGNOSTICS, QUEUES, STREAMS, command
 from ..messages.message_search import Search
-from .listing import pages
 from .queues import queue_of
 
 MONITORING = "Monitoring, observability and health checks"
@@ -46,7 +46,7 @@ def quorum_status(call):
 
 def matching(call, select=lambda queue: True):
     vhosts, names = call.option("vhost-pattern", ".*"), call.option("queue-pattern", ".*")
-    return [queue for queue in pages(call, "/api/queues")
+    return [queue for queue in items(call, "/api/queues", ("vhost", "name", "type", "leader", "node", "members"))
             if re.search(vhosts, queue["vhost"]) and re.search(names, queue["name"]) and select(queue)
             and (call.tool != STREAMS or queue.get("type") == "stream")]
 
@@ -287,7 +287,7 @@ nothing_to_do("force_checkpoint", "Has no effect. A node writes checkpoints auto
          MONITORING, (QUEUES, DIAGNOSTICS),
          banner=lambda call: f"Checking if replicas on node {call.node_or_url()} have caught up ...")
 def check_if_new_quorum_queue_replicas_have_finished_initial_sync(call):
-    behind = [queue["name"] for queue in pages(call, "/api/queues")
+    behind = [queue["name"] for queue in items(call, "/api/queues", ("name", "members", "online"))
               if call.node in (queue.get("members") or []) and call.node not in (queue.get("online") or [])]
     if behind:
         raise Failure(f"Replicas of these queues on node {call.node} have not caught up: {', '.join(map(format, behind))}")

@@ -18,6 +18,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/flows.h"
 #include "node/http/stats/stats.h"
+#include "node/queue/machine/single_active.h"
 #include "router/policy.h"
 #include "router/vhost_defaults.h"
 
@@ -182,21 +183,6 @@ struct looking {
     size_t from, to;
 };
 
-static bool is_active(const struct queue_machine *m, uint64_t queue, uint64_t port, uint64_t id)
-{
-    struct consumer_stat stat;
-    for (uint64_t cursor = 0; queue_machine_next_consumer(m, queue, &cursor, &stat);)
-        if (stat.port == port && stat.consumer == id) return stat.active;
-    return false;
-}
-
-/* Consumers with ActiveMQ's option `exclusive` are listed first. */
-static bool has_exclusive_option(const struct queue_machine *m, uint64_t queue)
-{
-    struct consumer_stat stat;
-    return queue_machine_next_consumer(m, queue, &(uint64_t){0}, &stat) && (stat.flags & ATTACH_SINGLE_ACTIVE);
-}
-
 static void look(struct shard *s, void *arg)
 {
     struct looking *l = arg;
@@ -206,10 +192,10 @@ static void look(struct shard *s, void *arg)
         const struct queue_record *q = topology_queue(broker_topology(b), slice_json(json_object_get(queue, "vhost")),
                                                       slice_json(json_object_get(queue, "name")));
         const struct queue_machine *m = q ? broker_queues(b, q->group) : NULL;
-        const struct queue_settings *settings = m ? queue_machine_settings(m, q->id) : NULL;
-        if (!settings || !(settings->single_active_consumer || has_exclusive_option(m, q->id))) continue;
-        bool active = is_active(m, q->id, (uint64_t)json_integer_value(json_object_get(o, "port_id")),
-                                (uint64_t)json_integer_value(json_object_get(o, "consumer_id")));
+        struct consumer_stat one;
+        if (!m || !queue_machine_single_active(m, q->id, &one)) continue;
+        bool active = one.active && one.port == (uint64_t)json_integer_value(json_object_get(o, "port_id")) &&
+                      one.consumer == json_integer_value(json_object_get(o, "consumer_id"));
         json_put(o, "active", json_boolean(active));
         json_put(o, "activity_status", json_string(active ? "single_active" : "waiting"));
     }

@@ -15,6 +15,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/protocols/amqp10/session/connection.h"
+#include "node/runtime/shard/connection_lookup.h"
 
 json_t *json_string_or_null(const char *text)
 {
@@ -74,6 +75,7 @@ static json_t *connection_json(struct shard *s, const struct shard_connection_in
 }
 
 struct walk {
+    struct slice name; /* empty: all */
     uint64_t cursor;
     bool more;
     json_t *batch;
@@ -83,7 +85,9 @@ static void list_slice(struct shard *s, void *arg)
 {
     struct walk *w = arg;
     struct shard_connection_info info;
-    for (unsigned i = 0; i < HTTP_SLICE / 4 && (w->more = shard_next_connection(s, &w->cursor, &info)); i++)
+    w->more = false;
+    if (w->name.size && shard_find_connection(s, w->name, &info)) json_array_append_new(w->batch, connection_json(s, &info));
+    for (unsigned i = 0; !w->name.size && i < HTTP_SLICE / 4 && (w->more = shard_next_connection(s, &w->cursor, &info)); i++)
         json_array_append_new(w->batch, connection_json(s, &info));
 }
 
@@ -95,10 +99,10 @@ static void put_rates(struct http *h, const struct view *v, json_t *o)
     erlang_fields_put_process(o, v);
 }
 
-void connections_here(struct http *h, const struct view *v, struct sink sink)
+void connections_here(struct http *h, const struct view *v, struct slice name, struct sink sink)
 {
     for (uint16_t shard = 0; shard < node_settings(h->params.node)->shard_count; shard++) {
-        for (struct walk w = {.more = true}; w.more;) {
+        for (struct walk w = {.name = name, .more = true}; w.more;) {
             w.batch = json_array();
             shard_call_any(node_shard(h->params.node, shard), list_slice, &w);
             for (size_t i = 0; i < json_array_size(w.batch); i++) put_rates(h, v, json_array_get(w.batch, i));
@@ -110,16 +114,21 @@ void connections_here(struct http *h, const struct view *v, struct sink sink)
 void connections_each_seen(struct request *r, const char *member, struct slice text, struct sink sink)
 {
     struct selection seen = {NULL, member, text, r, sink};
-    connections_here(r->http, &r->view, selection_sink(&seen));
+    connections_here(r->http, &r->view, (struct slice){0}, selection_sink(&seen));
     peers_each(r, "connections", (struct slice){0}, selection_sink(&seen));
 }
 
-/* Those that the caller may see: monitoring sees all, others their own. */
-json_t *connections_seen(struct request *r, const char *member, struct slice text)
+/* A node of 1.2.0 ignores the name, and sends all its connections. */
+json_t *connection_find(struct request *r, struct slice name)
 {
+    if (!name.size) return NULL;
     json_t *found = json_array();
-    connections_each_seen(r, member, text, sink_of_array(found));
-    return found;
+    struct selection seen = {NULL, "name", name, r, sink_of_array(found)};
+    connections_here(r->http, &r->view, name, selection_sink(&seen));
+    if (!json_array_size(found)) peers_each(r, "connections", name, selection_sink(&seen));
+    json_t *first = json_incref(json_array_get(found, 0));
+    json_decref(found);
+    return first;
 }
 
 static void answer_list(struct request *r, const char *member, struct slice text, struct answer *a)
@@ -146,30 +155,29 @@ void api_connections_of_user(struct request *r, struct answer *a)
     answer_list(r, "user", r->captures[0], a);
 }
 
-/* New; NULL when there is none. */
-static json_t *find(struct request *r)
+/* Returns NULL after it has answered. */
+static json_t *find(struct request *r, struct answer *a)
 {
-    json_t *found = connections_seen(r, "name", r->captures[0]);
-    json_t *first = json_incref(json_array_get(found, 0));
-    json_decref(found);
-    return first;
+    json_t *found = connection_find(r, r->captures[0]);
+    if (!found && r->silent_nodes)
+        answer_error(a, 503, "service_unavailable", "a node that may have this connection did not respond; try again");
+    else if (!found) answer_not_found(a);
+    return found;
 }
 
 void api_connection_get(struct request *r, struct answer *a)
 {
-    json_t *found = find(r);
+    json_t *found = find(r, a);
     if (found) answer_json(a, columns_of(found, request_query(r, "columns")));
-    else answer_not_found(a);
     json_decref(found);
 }
 
 void api_connection_sessions(struct request *r, struct answer *a)
 {
-    json_t *found = find(r);
+    json_t *found = find(r, a);
     struct buf question = {0};
     buf_printf(&question, "sessions\n%.*s%c", (int)r->captures[0].size, (const char *)r->captures[0].data, 0);
     if (found) answer_json(a, peers_list(r->http->peers, sessions_here(r->http, r->captures[0]), (char *)question.data));
-    else answer_not_found(a);
     buf_close(&question);
     json_decref(found);
 }
@@ -218,21 +226,27 @@ bool connection_close_anywhere(struct request *r, const json_t *connection, stru
 
 void api_connection_delete(struct request *r, struct answer *a)
 {
-    json_t *found = find(r);
-    if (found) {
-        if (connection_close_anywhere(r, found, a)) answer_done(a, false);
-    } else {
-        answer_not_found(a);
-    }
+    json_t *found = find(r, a);
+    if (found && connection_close_anywhere(r, found, a)) answer_done(a, false);
     json_decref(found);
+}
+
+static void keep_identities(void *self, json_t *batch)
+{
+    for (size_t i = 0; i < json_array_size(batch); i++)
+        json_array_append_new(self, columns_of(json_array_get(batch, i), "name,user,auth_backend"));
+    json_decref(batch);
 }
 
 void api_connections_of_user_delete(struct request *r, struct answer *a)
 {
-    json_t *found = connections_seen(r, "user", r->captures[0]);
+    json_t *found = json_array();
+    connections_each_seen(r, "user", r->captures[0], (struct sink){keep_identities, found});
     bool allowed = true;
     for (size_t i = 0; allowed && i < json_array_size(found); i++)
         allowed = connection_close_anywhere(r, json_array_get(found, i), a);
     json_decref(found);
-    if (allowed) answer_done(a, false);
+    if (allowed && r->silent_nodes)
+        answer_error(a, 503, "service_unavailable", "a node did not respond, so its connections are still open; try again");
+    else if (allowed) answer_done(a, false);
 }

@@ -12,7 +12,8 @@ enum { LOG_LINES_DEFAULT = 50 };
 
 /* --- of this node --- */
 struct totals;
-void connections_here(struct http *h, const struct view *v, struct sink sink);
+/* Lists the connection of this name, or all if `name` is empty. */
+void connections_here(struct http *h, const struct view *v, struct slice name, struct sink sink);
 /* Returns a new array with the sessions of the AMQP 1.0 connection of this name, which is empty if it is not here. */
 json_t *sessions_here(struct http *h, struct slice connection);
 void channels_here(struct http *h, const struct view *v, struct sink sink);
@@ -104,8 +105,9 @@ void this_node_note_health_check(struct request *r); /* this_node.c */
 bool this_node_is_checked_by_balancer(struct request *r);
 json_t *cluster_name_json(struct http *h);
 /* Of all nodes that are in touch. */
-json_t *connections_seen(struct request *r, const char *member, struct slice text); /* with this text in `member` */
-/* Like connections_seen(), but passes them to `sink`. */
+/* Returns the connection of this name if the caller may see it, or NULL. */
+json_t *connection_find(struct request *r, struct slice name);
+/* Passes the connections that the caller may see, and that have this text in `member`, to `sink`. */
 void connections_each_seen(struct request *r, const char *member, struct slice text, struct sink sink);
 /* Passes the vhosts that the caller sees, with their statistics, to `sink`. */
 void vhosts_each_seen(struct request *r, struct sink sink);

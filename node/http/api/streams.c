@@ -142,7 +142,8 @@ void stream_consumers_here(struct http *h, struct sink sink)
 /* Of the vhost and name in the path; new; NULL: there is none. */
 static json_t *find_connection(struct request *r)
 {
-    json_t *all = connections_seen(r, "name", r->captures[1]);
+    json_t *all = json_array();
+    json_array_append_new(all, connection_find(r, r->captures[1])); /* NULL is not appended. */
     listing_keep(listing_keep(all, NULL, "vhost", r->captures[0]), NULL, "protocol", slice_str("stream"));
     json_t *first = json_incref(json_array_get(all, 0));
     json_decref(all);

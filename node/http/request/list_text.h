@@ -5,7 +5,8 @@
 #include "base/slice.h"
 #include "node/http/request/sink.h"
 
-/* Parses a compact array of objects, and passes a few at a time to `sink`. It stops at the first error. */
-void sink_add_text(struct slice text, struct sink sink);
+/* Parses a compact array of objects, and passes a few at a time to `sink`. It stops before an item that is
+ * incomplete or invalid, and returns how many bytes it has used. A later call can continue there, with more of the text. */
+size_t sink_add_text(struct slice text, struct sink sink);
 
 #endif

@@ -72,6 +72,7 @@ bool request_condition(struct request *r, const char *name)
 void request_free(struct request *r)
 {
     json_decref(r->body);
+    json_decref(r->silent_nodes);
     buf_close(&r->bytes);
     mem_free(r->caller.user);
     buf_close(&r->caller.link_owner);

@@ -58,6 +58,7 @@ struct request {
     uint64_t body_allowance; /* bytes that the body may have beyond management.http.max_body_size */
     enum { PERMIT_NONE, PERMIT_HELD, PERMIT_REFUSED } permit; /* see budget.h */
     struct memory_claim permit_claim;
+    json_t *silent_nodes; /* Its members name the connected nodes that have not sent their part of a list. NULL: none. */
     bool too_large;
     bool is_counted;   /* in http.unanswered_changes */
     bool is_answering; /* It counts in http.unanswered_requests. */

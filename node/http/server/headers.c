@@ -45,6 +45,16 @@ static void add_timeline(struct MHD_Response *response, uint32_t timeline)
     MHD_add_response_header(response, "Warren-Timeline", text);
 }
 
+static void add_silent_nodes(struct MHD_Response *response, json_t *nodes)
+{
+    struct buf names = {0};
+    for (void *at = json_object_iter(nodes); at; at = json_object_iter_next(nodes, at))
+        buf_printf(&names, "%s%s", names.size ? ", " : "", json_object_iter_key(at));
+    buf_put_u8(&names, 0);
+    add(response, "Warren-Omitted-Nodes", (const char *)names.data);
+    buf_close(&names);
+}
+
 void headers_add(const struct request *r, const struct answer *a, struct MHD_Response *response)
 {
     const struct config_management *m = r->http->params.management;
@@ -60,6 +70,7 @@ void headers_add(const struct request *r, const struct answer *a, struct MHD_Res
     }
     if (a->location) MHD_add_response_header(response, "Location", a->location);
     if (a->has_timeline) add_timeline(response, a->timeline);
+    if (r->silent_nodes) add_silent_nodes(response, r->silent_nodes);
     if (a->allow) MHD_add_response_header(response, "Allow", a->allow);
     if (a->challenge) MHD_add_response_header(response, "WWW-Authenticate", "Basic realm=\"Warren Management\"");
     if (*m->cors_origins[1]) add_cors(r, a, response);

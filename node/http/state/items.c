@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/reader.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
@@ -19,7 +20,7 @@
 struct walk {
     enum registry_kind kind;
     struct slice vhost, name;
-    uint64_t cursor;
+    struct buf last; /* The counted vhost, name and detail of the item that was visited last. A position would shift. */
     bool more;
     json_t *array;
 };
@@ -34,14 +35,31 @@ static json_t *value_json(struct slice text)
     return json_loadb((const char *)text.data, text.size, JSON_DECODE_ANY, NULL);
 }
 
+static uint64_t resume(const struct topology *t, const struct walk *w)
+{
+    if (!w->last.size) return w->vhost.data ? registry_seek(t, w->kind, w->vhost, w->name) : 0;
+    struct reader r = reader_of(buf_slice(&w->last));
+    struct slice vhost = reader_counted(&r), name = reader_counted(&r), detail = reader_counted(&r);
+    uint64_t cursor = registry_seek(t, w->kind, vhost, name);
+    const struct registry_item *item;
+    for (uint64_t next = cursor; (item = registry_next(t, w->kind, &next)); cursor = next)
+        if (!slice_equal(item->vhost, vhost) || !slice_equal(item->name, name) || slice_compare(item->detail, detail) > 0) break;
+    return cursor;
+}
+
 static void list_slice(struct shard *s, void *arg)
 {
     struct walk *w = arg;
     const struct registry_item *item = NULL;
     struct topology *t = broker_topology(shard_broker(s));
-    for (unsigned i = 0; i < HTTP_SLICE && (item = registry_next(t, w->kind, &w->cursor)); i++) {
-        if (w->vhost.data && !slice_equal(w->vhost, item->vhost)) continue;
-        if (w->name.data && !slice_equal(w->name, item->name)) continue;
+    uint64_t cursor = resume(t, w);
+    w->more = false;
+    for (unsigned i = 0; i < HTTP_SLICE; i++) {
+        item = registry_next(t, w->kind, &cursor);
+        if (!item || (w->vhost.data && !slice_equal(w->vhost, item->vhost))) return;
+        bool has_other_name = w->name.data && !slice_equal(w->name, item->name);
+        if (has_other_name && w->vhost.data) return;
+        if (has_other_name) continue;
         if (internal_state_is(item->kind, item->name)) continue;
         json_t *o = json_object();
         json_put(o, "vhost", json_slice(item->vhost));
@@ -50,16 +68,22 @@ static void list_slice(struct shard *s, void *arg)
         json_put(o, "value", value_json(item->value));
         json_array_append_new(w->array, o);
     }
-    w->more = item != NULL;
+    w->more = true;
+    buf_clear(&w->last);
+    buf_put_counted(&w->last, item->vhost);
+    buf_put_counted(&w->last, item->name);
+    buf_put_counted(&w->last, item->detail);
 }
 
 void items_each_stored(struct http *h, enum registry_kind kind, struct slice vhost, struct sink sink)
 {
-    for (struct walk w = {.kind = kind, .vhost = vhost, .more = true}; w.more;) {
+    struct walk w = {.kind = kind, .vhost = vhost};
+    do {
         w.array = json_array();
         shard_call_any(node_shard(h->params.node, 0), list_slice, &w);
         sink.add(sink.self, w.array);
-    }
+    } while (w.more);
+    buf_close(&w.last);
 }
 
 json_t *items_list(struct http *h, enum registry_kind kind, struct slice vhost)
@@ -317,6 +341,7 @@ json_t *item_json(enum registry_kind kind, const json_t *item)
 void items_each(struct http *h, struct item_name wanted, struct sink sink)
 {
     struct walk w = {.kind = wanted.kind, .vhost = wanted.vhost, .name = wanted.name};
+    if (!shapes[wanted.kind].vhost && !w.vhost.data) w.vhost = slice_str(""); /* A walk within one vhost can seek the name. */
     do {
         w.array = json_array();
         shard_call_any(node_shard(h->params.node, 0), list_slice, &w);
@@ -324,6 +349,7 @@ void items_each(struct http *h, struct item_name wanted, struct sink sink)
             json_array_set_new(w.array, i, item_json(wanted.kind, json_array_get(w.array, i)));
         sink.add(sink.self, w.array);
     } while (w.more);
+    buf_close(&w.last);
 }
 
 json_t *items_matching(struct http *h, struct item_name wanted)

@@ -5,6 +5,7 @@
 
 #include "base/list.h"
 #include "base/mem.h"
+#include "base/u64.h"
 #include "node/http/request/budget.h"
 #include "node/http/request/interruption.h"
 #include "node/http/request/list_text.h"
@@ -22,11 +23,13 @@ struct asking {
     struct list link;
     uint64_t id;
     unsigned waiting; /* nodes that have not answered */
-    struct request *request; /* whose permit large answers need, or NULL */
+    struct request *request; /* For a list: whose permit large answers need. Otherwise NULL. */
     size_t bytes;
     bool lacks_permit;
+    uint64_t silent; /* a bit for each node that was asked, and has not finished its answer */
     struct from {
         bool asked, done;
+        uint64_t heard_ms; /* when it was asked, or sent its latest part */
         struct buf bytes;
     } nodes[NODE_IDS];
 };
@@ -70,6 +73,7 @@ static void ask_all(struct shard *s, void *arg)
         struct from *from = &call->asking->nodes[node];
         if (topology_member(t, node)->state == MEMBER_GONE || !shard_peer_connected(s, node)) continue;
         from->asked = shard_ask(s, node, call->asking->id, call->question);
+        from->heard_ms = clock_read_ms(CLOCK_MONOTONIC);
         call->asking->waiting += from->asked;
     }
     pthread_mutex_unlock(&call->peers->lock);
@@ -78,7 +82,7 @@ static void ask_all(struct shard *s, void *arg)
 static void wait_for_all(struct peers *p, const struct asking *asking, unsigned timeout_ms)
 {
     uint64_t until_ms = clock_read_ms(CLOCK_MONOTONIC) + timeout_ms;
-    while (asking->waiting && !asking->lacks_permit && http_wait(p->http, &p->changed, &p->lock, until_ms)) continue;
+    while (asking->waiting && http_wait(p->http, &p->changed, &p->lock, until_ms)) continue;
 }
 
 json_t *peers_ask(struct peers *p, const char *question)
@@ -86,7 +90,7 @@ json_t *peers_ask(struct peers *p, const char *question)
     return peers_ask_within(p, question, PEERS_PATIENCE_MS);
 }
 
-static struct asking *ask(struct peers *p, struct request *r, const char *question, unsigned timeout_ms)
+static struct asking *ask(struct peers *p, struct request *r, const char *question)
 {
     struct asking *asking = mem_zalloc(sizeof *asking);
     asking->request = r;
@@ -96,17 +100,17 @@ static struct asking *ask(struct peers *p, struct request *r, const char *questi
     list_append(&p->askings, &asking->link);
     pthread_mutex_unlock(&p->lock);
     if (!http_is_interrupted(p->http)) shard_call_any(node_shard(p->http->params.node, 0), ask_all, &call);
-    pthread_mutex_lock(&p->lock);
-    wait_for_all(p, asking, timeout_ms);
-    list_remove(&asking->link);
-    pthread_mutex_unlock(&p->lock);
     return asking;
 }
 
 json_t *peers_ask_within(struct peers *p, const char *question, unsigned timeout_ms)
 {
     json_t *answers = json_array();
-    struct asking *asking = ask(p, NULL, question, timeout_ms);
+    struct asking *asking = ask(p, NULL, question);
+    pthread_mutex_lock(&p->lock);
+    wait_for_all(p, asking, timeout_ms);
+    list_remove(&asking->link);
+    pthread_mutex_unlock(&p->lock);
     for (unsigned i = 0; i < NODE_IDS; i++) {
         struct from *from = &asking->nodes[i];
         json_t *answer =
@@ -143,15 +147,81 @@ json_t *peers_ask_view(struct request *r, const char *question)
     return answers;
 }
 
-/* Returns false, and drops the answers, if they are large and the request has no permit for them. */
+/* --- lists, which are read while they arrive --- */
+
+/* Gives up on the nodes that have been silent for too long. Returns when the next one will have been. */
+static uint64_t drop_silent(struct asking *asking)
+{
+    uint64_t now_ms = clock_read_ms(CLOCK_MONOTONIC), next_ms = UINT64_MAX;
+    for (unsigned i = 0; i < NODE_IDS; i++) {
+        struct from *from = &asking->nodes[i];
+        if (!from->asked) continue;
+        if (now_ms < from->heard_ms + PEERS_PATIENCE_MS) {
+            next_ms = u64_min(next_ms, from->heard_ms + PEERS_PATIENCE_MS);
+            continue;
+        }
+        from->asked = false;
+        asking->waiting--;
+        asking->silent |= UINT64_C(1) << i;
+    }
+    return next_ms;
+}
+
+/* Moves what has arrived from one node to its `texts`, and returns that text. NULL: there will be no more. Nothing is
+ * taken while the question may still have to be repeated for lack of a permit. Called with the lock. */
+static struct buf *take_text(struct peers *p, struct asking *asking, struct buf *texts)
+{
+    while (!asking->lacks_permit && !http_is_interrupted(p->http)) {
+        uint64_t until_ms = drop_silent(asking);
+        bool is_final = !asking->waiting || asking->bytes > HTTP_SMALL_BYTES_MAX;
+        for (unsigned i = 0; is_final && i < NODE_IDS; i++) {
+            struct buf *bytes = &asking->nodes[i].bytes;
+            if (!bytes->size) continue;
+            buf_put_slice(&texts[i], buf_slice(bytes));
+            buf_close(bytes);
+            return &texts[i];
+        }
+        if (!asking->waiting) break;
+        http_wait(p->http, &p->changed, &p->lock, until_ms);
+    }
+    return NULL;
+}
+
+static void note_silent(struct request *r, uint64_t silent)
+{
+    struct members members;
+    members_open(r->http, &members);
+    if (!r->silent_nodes) r->silent_nodes = json_object();
+    for (unsigned i = 0; i < NODE_IDS; i++)
+        if (silent >> i & 1) json_object_set_new(r->silent_nodes, members.names[i] ? members.names[i] : "unknown", json_true());
+    members_close(&members);
+}
+
+/* Returns false, and has passed nothing on, if the answers are large and the request has no permit for them. */
 static bool try_each(struct request *r, const char *question, struct sink sink)
 {
-    struct asking *asking = ask(r->http->peers, r, question, PEERS_PATIENCE_MS);
+    struct peers *p = r->http->peers;
+    struct asking *asking = ask(p, r, question);
+    struct buf texts[NODE_IDS] = {0};
+    size_t refunded = 0;
+    pthread_mutex_lock(&p->lock);
+    for (struct buf *text; (text = take_text(p, asking, texts));) {
+        pthread_mutex_unlock(&p->lock);
+        size_t used = sink_add_text(buf_slice(text), sink);
+        if (used) buf_consume(text, used);
+        http_budget_refund(r->http->budget, used);
+        refunded += used;
+        pthread_mutex_lock(&p->lock);
+    }
+    list_remove(&asking->link);
+    pthread_mutex_unlock(&p->lock);
     bool fits = !asking->lacks_permit;
     for (unsigned i = 0; i < NODE_IDS; i++) {
-        if (fits && asking->nodes[i].done) sink_add_text(buf_slice(&asking->nodes[i].bytes), sink);
         buf_close(&asking->nodes[i].bytes);
+        buf_close(&texts[i]);
     }
+    http_budget_refund(r->http->budget, asking->bytes - refunded);
+    if (fits && asking->silent) note_silent(r, asking->silent);
     mem_free(asking);
     return fits;
 }
@@ -178,6 +248,16 @@ static void done_with(struct peers *p, struct asking *asking, struct from *from,
     pthread_cond_broadcast(&p->changed);
 }
 
+/* The request's own thread leaves its permit alone until the answers are large, and so never races with this. */
+static void count_list_part(struct peers *p, struct asking *asking, size_t size)
+{
+    bool was_small = asking->bytes <= HTTP_SMALL_BYTES_MAX;
+    asking->bytes += size;
+    http_budget_charge(p->http->budget, size);
+    if (was_small && asking->bytes > HTTP_SMALL_BYTES_MAX) asking->lacks_permit = !http_budget_try_acquire(asking->request);
+    if (asking->bytes > HTTP_SMALL_BYTES_MAX) pthread_cond_broadcast(&p->changed);
+}
+
 static void on_answered(void *self, uint8_t node, uint64_t id, bool last, struct slice part)
 {
     struct peers *p = self;
@@ -187,10 +267,9 @@ static void on_answered(void *self, uint8_t node, uint64_t id, bool last, struct
         struct asking *asking = LIST_ITEM(link, struct asking, link);
         struct from *from = &asking->nodes[node & (NODE_IDS - 1)];
         if (asking->id != id || !from->asked) continue;
-        asking->bytes += part.size;
-        if (asking->request && asking->bytes > HTTP_SMALL_BYTES_MAX && !http_budget_try_acquire(asking->request))
-            asking->lacks_permit = true;
-        bool fits = !asking->lacks_permit && from->bytes.size + part.size <= PEERS_ANSWER_MAX;
+        from->heard_ms = clock_read_ms(CLOCK_MONOTONIC);
+        if (asking->request) count_list_part(p, asking, part.size);
+        bool fits = asking->request ? !asking->lacks_permit : from->bytes.size + part.size <= PEERS_ANSWER_MAX;
         if (fits) buf_put_slice(&from->bytes, part);
         if (last || !fits) done_with(p, asking, from, fits);
         break;
@@ -206,7 +285,9 @@ static void on_gone(void *self, uint8_t node)
     {
         struct asking *asking = LIST_ITEM(link, struct asking, link);
         struct from *from = &asking->nodes[node & (NODE_IDS - 1)];
-        if (from->asked) done_with(p, asking, from, false);
+        if (!from->asked) continue;
+        asking->silent |= UINT64_C(1) << (node & (NODE_IDS - 1));
+        done_with(p, asking, from, false);
     }
     pthread_mutex_unlock(&p->lock);
 }
@@ -246,7 +327,7 @@ struct outgoing {
     struct peers *peers;
     const struct asked *asked;
     struct buf text; /* not sent yet */
-    unsigned retries_left;
+    unsigned retries; /* of the current part */
     bool has_items, is_abandoned;
 };
 
@@ -259,7 +340,8 @@ static void flush(struct outgoing *o, bool is_end)
         struct send_call c = {.asked = o->asked, .part = rest, .last = rest.size <= PEERS_PART};
         if (!c.last) c.part.size = PEERS_PART;
         shard_call_any(node_shard(o->peers->http->params.node, 0), send_part, &c);
-        o->is_abandoned = c.outcome == QUESTION_NOBODY || (c.outcome == QUESTION_LATER && !o->retries_left--);
+        o->is_abandoned = c.outcome == QUESTION_NOBODY || (c.outcome == QUESTION_LATER && o->retries > PEERS_PATIENCE_MS / 10);
+        o->retries = c.outcome == QUESTION_LATER ? o->retries + 1 : 0;
         if (c.outcome == QUESTION_LATER) http_pause(o->peers->http, 10);
         else rest = slice_of(rest.data + c.part.size, rest.size - c.part.size);
     }
@@ -280,7 +362,7 @@ static void send_items(void *self, json_t *batch)
 
 static void answer(struct peers *p, const struct asked *asked)
 {
-    struct outgoing o = {.peers = p, .asked = asked, .retries_left = PEERS_PATIENCE_MS / 10};
+    struct outgoing o = {.peers = p, .asked = asked};
     if (p->list(p->http, buf_slice(&asked->question), (struct sink){send_items, &o})) {
         buf_put_slice(&o.text, slice_str(o.has_items ? "]" : "[]"));
     } else {

@@ -13,7 +13,7 @@ struct peers;
 
 enum {
     PEERS_PATIENCE_MS = 3000,
-    PEERS_ANSWER_MAX = 64 << 20, /* bytes of one answer; beyond, it is not taken */
+    PEERS_ANSWER_MAX = 64 << 20, /* bytes of one answer that is no list; beyond, it is not taken */
     PEERS_PART = 128 << 10,      /* bytes of one frame of an answer */
     PEERS_WAITING_MAX = 64,      /* questions of other nodes that wait here; beyond, they get no answer */
 };
@@ -37,7 +37,8 @@ json_t *peers_list(struct peers *p, json_t *own, const char *question);
 json_t *peers_ask_view(struct request *r, const char *question);
 
 /* Passes the lists of all other nodes to `sink`. The request's view goes along, and then `detail` unless it is empty.
- * Large answers wait for the memory budget. */
+ * Large answers wait for the memory budget. A list may be of any length and take any time, but a node that sends nothing
+ * for PEERS_PATIENCE_MS, or disconnects meanwhile, is added to the request's `silent_nodes`. */
 void peers_each(struct request *r, const char *question, struct slice detail, struct sink sink);
 
 #endif

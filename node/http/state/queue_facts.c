@@ -10,6 +10,7 @@
 #include "node/http/state/fair_keys.h"
 #include "node/http/state/log_readers.h"
 #include "node/http/state/shards.h"
+#include "node/queue/machine/single_active.h"
 #include "node/queue/machine/usage.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/port/alarms.h"
@@ -17,13 +18,23 @@
 #include "router/creator.h"
 #include "router/policy.h"
 
-struct walk {
+enum { SEARCH_ROUNDS_MAX = 8 };
+
+/* Looks for queues on the shards of their Raft groups. */
+struct search {
     struct queue_list *list;
-    const struct listing *listing;
     struct slice vhost, name;
-    const uint64_t *ids;
-    size_t id_count;
-    uint64_t cursor;
+    const uint64_t *ids; /* NULL: one queue is wanted, by its name */
+    size_t count;
+    enum { QUEUE_UNSEEN, QUEUE_SEEN, QUEUE_ADDED } *states;
+    bool takes_any_shard;
+};
+
+struct walk {
+    const struct listing *listing;
+    struct slice vhost;
+    uint64_t cursor, ids[HTTP_SLICE];
+    size_t count, total;
     bool more;
 };
 
@@ -66,13 +77,10 @@ static void learn_consumers(struct queue_facts *q, const struct queue_machine *m
     if (!settings) return;
     q->delivery_limit = settings->delivery_limit;
     q->is_compacted = settings->compaction.mode != COMPACTION_OFF;
-    for (uint64_t cursor = 0; queue_machine_next_consumer(m, q->id, &cursor, &consumer);) {
-        if (!consumer.active) continue;
-        if (consumer.flags & ATTACH_EXCLUSIVE) q->exclusive_tag = json_slice(consumer.tag);
-        if (settings->single_active_consumer || (consumer.flags & ATTACH_SINGLE_ACTIVE))
-            q->single_active_tag = json_slice(consumer.tag);
-        return;
-    }
+    bool is_single = queue_machine_single_active(m, q->id, &consumer);
+    if (is_single ? !consumer.active : !queue_machine_next_consumer(m, q->id, &(uint64_t){0}, &consumer)) return;
+    if (consumer.flags & ATTACH_EXCLUSIVE) q->exclusive_tag = json_slice(consumer.tag);
+    if (is_single) q->single_active_tag = json_slice(consumer.tag);
 }
 
 static void learn_messages(struct queue_facts *q, const struct queue_machine *m)
@@ -111,11 +119,8 @@ static void learn_replicas(struct queue_facts *q, struct shard *s)
     for (uint32_t i = 0; i < q->replica_count; i++) q->synchronised |= UINT64_C(1) << (q->replicas[i] & 63);
 }
 
-static void add(struct walk *w, struct shard *s, const struct queue_record *record)
+static void add(struct queue_list *l, struct shard *s, const struct queue_record *record)
 {
-    struct queue_list *l = w->list;
-    l->total++;
-    if (w->listing && !listing_wants(w->listing, record->name)) return;
     if (l->count == l->capacity) l->items = mem_grow(l->items, &l->capacity, l->count + 1, sizeof *l->items);
     struct queue_facts *q = &l->items[l->count++];
     struct queue_machine *m = broker_queues(shard_broker(s), record->group);
@@ -150,24 +155,51 @@ static void add(struct walk *w, struct shard *s, const struct queue_record *reco
     q->end = l->texts.size;
 }
 
-/* Each shard shows the queues of its groups. */
-static void one(struct shard *s, void *arg)
+static void search_shard(struct shard *s, void *arg)
 {
-    struct walk *w = arg;
-    const struct queue_record *record = topology_queue(broker_topology(shard_broker(s)), w->vhost, w->name);
-    if (record && record->group % shard_settings(s)->shard_count == shard_id(s)) add(w, s, record);
+    struct search *x = arg;
+    const struct topology *t = broker_topology(shard_broker(s));
+    for (size_t i = 0; i < x->count; i++) {
+        if (x->states[i] == QUEUE_ADDED) continue;
+        const struct queue_record *record = x->ids ? topology_queue_by_id(t, x->ids[i]) : topology_queue(t, x->vhost, x->name);
+        if (!record) continue;
+        bool is_here = x->takes_any_shard || record->group % shard_settings(s)->shard_count == shard_id(s);
+        x->states[i] = is_here ? QUEUE_ADDED : QUEUE_SEEN;
+        if (is_here) add(x->list, s, record);
+    }
 }
 
-static void slice(struct shard *s, void *arg)
+/* The shards are visited in turn, so a queue that moves between them can be on two, or on none. In the last round, it is
+ * rather shown without its statistics than left out. */
+static void search(struct http *h, struct search x)
+{
+    *x.list = (struct queue_list){0};
+    x.states = mem_zalloc(x.count * sizeof *x.states);
+    bool is_missing = x.count > 0;
+    for (unsigned round = 1; is_missing; round++) {
+        x.takes_any_shard = round == SEARCH_ROUNDS_MAX;
+        each_shard(h, search_shard, &x);
+        is_missing = false;
+        for (size_t i = 0; i < x.count; i++) {
+            if (x.states[i] != QUEUE_SEEN) continue;
+            x.states[i] = QUEUE_UNSEEN;
+            is_missing = true;
+        }
+    }
+    mem_free(x.states);
+}
+
+static void next_ids(struct shard *s, void *arg)
 {
     struct walk *w = arg;
-    struct topology *t = broker_topology(shard_broker(s));
-    uint16_t shards = shard_settings(s)->shard_count;
+    const struct topology *t = broker_topology(shard_broker(s));
     const struct queue_record *record = NULL;
-    for (unsigned i = 0; i < HTTP_SLICE && (record = topology_next_queue(t, &w->cursor)); i++)
-        if (record->group % shards == shard_id(s) && (!w->vhost.data || slice_equal(w->vhost, record->vhost)) &&
-            !topology_is_reply_queue(record->name))
-            add(w, s, record);
+    w->count = 0;
+    for (unsigned i = 0; i < HTTP_SLICE && (record = topology_next_queue(t, &w->cursor)); i++) {
+        if ((w->vhost.data && !slice_equal(w->vhost, record->vhost)) || topology_is_reply_queue(record->name)) continue;
+        w->total++;
+        if (!w->listing || listing_wants(w->listing, record->name)) w->ids[w->count++] = record->id;
+    }
     w->more = record != NULL;
 }
 
@@ -179,41 +211,27 @@ json_t *quota_json(const struct quota_usage *quota)
 
 void queue_list_open(struct queue_list *l, struct http *h, struct slice vhost, struct slice name)
 {
-    *l = (struct queue_list){0};
-    each_shard(h, one, &(struct walk){.list = l, .vhost = vhost, .name = name});
-}
-
-static void add_by_id(struct shard *s, void *arg)
-{
-    struct walk *w = arg;
-    for (size_t i = 0; i < w->id_count; i++) {
-        const struct queue_record *record = topology_queue_by_id(broker_topology(shard_broker(s)), w->ids[i]);
-        if (record && record->group % shard_settings(s)->shard_count == shard_id(s)) add(w, s, record);
-    }
+    search(h, (struct search){.list = l, .vhost = vhost, .name = name, .count = 1});
 }
 
 void queue_list_open_ids(struct queue_list *l, struct http *h, const uint64_t *ids, size_t count)
 {
-    *l = (struct queue_list){0};
-    each_shard(h, add_by_id, &(struct walk){.list = l, .ids = ids, .id_count = count});
+    search(h, (struct search){.list = l, .ids = ids, .count = count});
 }
 
 size_t queue_list_each(struct http *h, struct slice vhost, const struct listing *listing, queue_list_visitor *visit,
                        void *arg)
 {
-    size_t total = 0;
-    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
+    struct walk w = {.listing = listing, .vhost = vhost};
+    do {
         struct queue_list part;
-        struct walk w = {.list = &part, .listing = listing, .vhost = vhost};
-        do {
-            part = (struct queue_list){0};
-            shard_call_any(node_shard(h->params.node, i), slice, &w);
-            total += part.total;
-            if (part.count) visit(arg, &part);
-            queue_list_close(&part);
-        } while (w.more && !http_is_interrupted(h));
-    }
-    return total;
+        shard_call_any(node_shard(h->params.node, 0), next_ids, &w);
+        queue_list_open_ids(&part, h, w.ids, w.count);
+        w.total -= w.count - part.count;
+        if (part.count) visit(arg, &part);
+        queue_list_close(&part);
+    } while (w.more && !http_is_interrupted(h));
+    return w.total;
 }
 
 void queue_list_close(struct queue_list *l)

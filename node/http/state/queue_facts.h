@@ -43,7 +43,6 @@ struct queue_list {
     struct queue_facts *items;
     size_t count, capacity;
     struct buf texts;
-    size_t total; /* before names were looked at */
 };
 
 /* Opens a list that has this queue, if it exists. */

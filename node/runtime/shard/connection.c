@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/hash.h"
 #include "base/moments.h"
 #include "node/protocols/amqp/session/session.h"
 #include "node/protocols/common/connection/conn.h"
@@ -15,6 +16,7 @@
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/runtime/shard/client_memory.h"
+#include "node/runtime/shard/connection_lookup.h"
 #include "node/runtime/shard/descriptors.h"
 #include "node/runtime/shard/graceful_close.h"
 #include "replication/sys/clock.h"
@@ -38,6 +40,8 @@ struct connection {
     struct list congested_link; /* shard.congested */
     struct list paused_link;    /* shard.paused */
     struct list timed_link;     /* shard.timed */
+    struct list namesakes;      /* a ring of the listed connections with this `name_hash` */
+    uint64_t name_hash;
     uint64_t connected_at_ms;   /* wall clock */
     uint64_t serial;            /* rising along shard.connections */
     uint64_t accepted_ms;
@@ -324,6 +328,29 @@ void connections_sum(const struct shard *s, struct session_stats *stats, struct 
     }
 }
 
+/* Names are unique, except that the PROXY protocol can repeat one. */
+static void add_name(struct connection *c, struct slice name)
+{
+    c->name_hash = hash_slice(name);
+    struct connection *oldest = map_u64_get(&c->shard->named_connections, c->name_hash);
+    list_init(&c->namesakes);
+    if (oldest) list_append(&oldest->namesakes, &c->namesakes);
+    else map_u64_set(&c->shard->named_connections, c->name_hash, c);
+}
+
+static struct connection *next_namesake(const struct connection *c)
+{
+    return LIST_ITEM(c->namesakes.next, struct connection, namesakes);
+}
+
+static void remove_name(struct connection *c)
+{
+    struct map_u64 *names = &c->shard->named_connections;
+    if (list_empty(&c->namesakes)) map_u64_remove(names, c->name_hash);
+    else if (map_u64_get(names, c->name_hash) == c) map_u64_set(names, c->name_hash, next_namesake(c));
+    list_remove(&c->namesakes);
+}
+
 static void on_closed(void *self)
 {
     struct connection *c = self;
@@ -334,10 +361,12 @@ static void on_closed(void *self)
         exchanges_keep(c->shard, c->session, info.vhost);
         session_destroy(c->session);
         broker_connection_close(c->broker);
+        if (!c->hidden) remove_name(c);
         if (!c->hidden) c->shard->connection_count--, c->shard->connections_closed++;
     }
     c->shard->sockets_open--;
-    if (c->shard->walked == c) c->shard->walked = NULL;
+    if (c->shard->walked == c)
+        c->shard->walked = c->link.previous == &c->shard->connections ? NULL : LIST_ITEM(c->link.previous, struct connection, link);
     list_remove(&c->link);
     list_remove(&c->dirty_link);
     list_remove(&c->congested_link);
@@ -424,6 +453,7 @@ static void start_session(struct connection *c)
     broker_connection_exempt(c->broker, c->exemptions);
     if (c->actor) broker_connection_set_actor(c->broker, &c->actor->actor);
     c->session = create_session(c, peer);
+    if (!c->hidden) add_name(c, slice_str(peer));
     bool interleaves = c->speaks == SHARD_SPEAKS_AMQP || shard_speaks_amqp10(c->speaks);
     client_memory_open(&c->memory, s, c->session, c->broker, interleaves);
     if (c->hidden) client_memory_exempt_objects(&c->memory);
@@ -790,26 +820,51 @@ bool connections_have_links(const struct shard *s)
     return false;
 }
 
+static void describe(const struct connection *c, struct shard_connection_info *info)
+{
+    info->handle = c->session;
+    info->broker = c->broker;
+    session_info(c->session, &info->session);
+    info->counted_as = counted_as(c, &info->session);
+    info->bytes_in = net_socket_bytes_in(c->socket);
+    info->bytes_out = net_socket_bytes_out(c->socket);
+    info->socket_bytes = net_socket_held_bytes(c->socket);
+    info->connected_at_ms = c->connected_at_ms;
+}
+
 bool shard_next_connection(struct shard *s, uint64_t *cursor, struct shard_connection_info *info)
 {
     /* Whoever walks over all goes on where it was, and does not begin anew for each. */
-    struct list *link = s->walked && s->walked->serial == *cursor ? s->walked->link.next : s->connections.next;
-    for (; link != &s->connections; link = link->next) {
+    struct list *link = s->walked && *cursor ? &s->walked->link : &s->connections;
+    while (link != &s->connections && LIST_ITEM(link, struct connection, link)->serial > *cursor) link = link->previous;
+    for (link = link->next; link != &s->connections; link = link->next) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->serial <= *cursor || c->hidden || c->closing || !c->session) continue;
         *cursor = c->serial;
         s->walked = c;
-        info->handle = c->session;
-        info->broker = c->broker;
-        session_info(c->session, &info->session);
-        info->counted_as = counted_as(c, &info->session);
-        info->bytes_in = net_socket_bytes_in(c->socket);
-        info->bytes_out = net_socket_bytes_out(c->socket);
-        info->socket_bytes = net_socket_held_bytes(c->socket);
-        info->connected_at_ms = c->connected_at_ms;
+        describe(c, info);
         return true;
     }
     return false;
+}
+
+static struct connection *find_named(struct shard *s, struct slice name)
+{
+    struct connection *oldest = map_u64_get(&s->named_connections, hash_slice(name));
+    for (struct connection *c = oldest; c; c = next_namesake(c) == oldest ? NULL : next_namesake(c)) {
+        struct session_info info;
+        if (c->closing) continue;
+        session_info(c->session, &info);
+        if (slice_is(name, info.peer)) return c;
+    }
+    return NULL;
+}
+
+bool shard_find_connection(struct shard *s, struct slice name, struct shard_connection_info *info)
+{
+    const struct connection *c = find_named(s, name);
+    if (c) describe(c, info);
+    return c != NULL;
 }
 
 bool shard_close_connection(struct shard *s, struct slice name, struct slice reason)
@@ -817,16 +872,9 @@ bool shard_close_connection(struct shard *s, struct slice name, struct slice rea
     char text[256];
     snprintf(text, sizeof text, "%.*s", (int)(reason.size < sizeof text ? reason.size : sizeof text - 1),
              (const char *)reason.data);
-    LIST_FOR(&s->connections, link) {
-        struct connection *c = LIST_ITEM(link, struct connection, link);
-        struct session_info info;
-        if (c->hidden || c->closing || !c->session) continue;
-        session_info(c->session, &info);
-        if (!slice_is(name, info.peer)) continue;
-        close_gracefully(c, text, shard_now_ms(s) + s->settings->graceful_close_timeout_ms);
-        return true;
-    }
-    return false;
+    struct connection *c = find_named(s, name);
+    if (c) close_gracefully(c, text, shard_now_ms(s) + s->settings->graceful_close_timeout_ms);
+    return c != NULL;
 }
 
 size_t shard_connection_count(const struct shard *s)

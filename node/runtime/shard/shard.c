@@ -245,6 +245,7 @@ void shard_close(struct shard *s)
     engine_destroy(s->engine);
     for (unsigned i = 0; i < 64; i++) mem_free(s->peer_names[i]);
     exchanges_close(s);
+    map_u64_close(&s->named_connections);
     outside_answers_destroy(s->outside_answers);
     pthread_mutex_destroy(&s->calls_lock);
     pthread_cond_destroy(&s->calls_done);

@@ -117,7 +117,8 @@ struct shard {
     struct socket_memory sockets;
     size_t connection_count, sockets_open; /* the latter: with those that are not listed */
     uint64_t connections_opened, connections_closed, connection_serial;
-    struct connection *walked;         /* by shard_next_connection(), last; NULL: it is gone */
+    struct connection *walked;         /* by shard_next_connection(), last, or the one before it; may be NULL */
+    struct map_u64 named_connections;  /* the oldest listed connection, by the hash of its name */
     struct session_stats closed_stats; /* of connections that are gone */
     struct shard_traffic closed_traffic;
     struct map_str closed_exchanges; /* struct closed_exchange by vhost and name */

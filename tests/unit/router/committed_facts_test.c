@@ -11,6 +11,7 @@
 #include "router/custody.h"
 #include "router/members.h"
 #include "router/registry.h"
+#include "router/restores.h"
 
 enum { GROUPS = 1, SPARE = 2 /* the only spare group */ };
 
@@ -23,7 +24,9 @@ static uint16_t apply(struct topology_command command)
     struct buf snapshot = {0};
     topology_apply(t, topology_index(t) + 1, &command, &result);
     topology_encode(t, &snapshot);
+    uint64_t restores = topology_restores(t);
     assert_int_equal(topology_restore(t, buf_slice(&snapshot), NULL), 0);
+    assert_int_equal(topology_restores(t), restores + 1);
     buf_close(&snapshot);
     return result.reply_code;
 }

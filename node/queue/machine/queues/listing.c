@@ -1,6 +1,7 @@
 /* What listings and metrics ask a machine. */
 #include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/single_active.h"
 #include "node/queue/machine/streams/streams.h"
 
 static void add_level(const struct level *l, struct queue_stat *s)
@@ -95,6 +96,28 @@ bool queue_machine_next(const struct queue_machine *m, uint64_t *cursor, struct 
     return true;
 }
 
+static struct consumer_stat stat_of_consumer(const struct queue *q, const struct consumer *c)
+{
+    return (struct consumer_stat){.port = c->port->base.id,
+                                  .consumer = c->id,
+                                  .tag = c->tag,
+                                  .prefetch = c->prefetch,
+                                  .unacked = c->unacked,
+                                  .port_limit = c->port->limit,
+                                  .port_held = (uint32_t)c->port->held,
+                                  .flags = c->flags,
+                                  .priority = c->priority,
+                                  .active = !queue_has_single_active(q) || q->active == c};
+}
+
+bool queue_machine_single_active(const struct queue_machine *m, uint64_t queue, struct consumer_stat *active)
+{
+    const struct queue *q = map_u64_get(&m->queues, queue);
+    if (!q || !queue_has_single_active(q)) return false;
+    *active = q->active ? stat_of_consumer(q, q->active) : (struct consumer_stat){0};
+    return true;
+}
+
 bool queue_machine_next_consumer(const struct queue_machine *m, uint64_t id, uint64_t *cursor, struct consumer_stat *s)
 {
     const struct queue *q = map_u64_get(&m->queues, id);
@@ -102,18 +125,8 @@ bool queue_machine_next_consumer(const struct queue_machine *m, uint64_t id, uin
     if (!q) return false;
     LIST_FOR(&q->consumers, link) {
         if (at++ < *cursor) continue;
-        const struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
         *cursor = at;
-        *s = (struct consumer_stat){.port = c->port->base.id,
-                                    .consumer = c->id,
-                                    .tag = c->tag,
-                                    .prefetch = c->prefetch,
-                                    .unacked = c->unacked,
-                                    .port_limit = c->port->limit,
-                                    .port_held = (uint32_t)c->port->held,
-                                    .flags = c->flags,
-                                    .priority = c->priority,
-                                    .active = !queue_has_single_active(q) || q->active == c};
+        *s = stat_of_consumer(q, LIST_ITEM(link, struct consumer, queue_link));
         return true;
     }
     return false;

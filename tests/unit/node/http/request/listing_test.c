@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "node/http/request/list_text.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 
@@ -137,6 +138,19 @@ static void a_part_of_a_name_is_found_whatever_its_case(void **state)
     assert_true(listing_wants(&l, slice_str("")));
 }
 
+static void a_list_is_read_in_two_parts_wherever_it_is_cut(void **state)
+{
+    (void)state;
+    const char *text = "[{\"a\":\"},{\"},[1,[2]],{\"b\":\"\xc3\xa9\"}]";
+    for (size_t cut = 0; cut <= strlen(text); cut++) {
+        json_t *items = json_array();
+        size_t used = sink_add_text(slice_of(text, cut), sink_of_array(items));
+        assert_true(used <= cut);
+        sink_add_text(slice_str(text + used), sink_of_array(items));
+        expect(items, text);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -144,6 +158,7 @@ int main(void)
         cmocka_unit_test(sorting_knows_numbers_words_and_what_is_missing),
         cmocka_unit_test(equals_stand_in_the_usual_order),
         cmocka_unit_test(a_long_list_takes_little_memory_and_keeps_its_order),
+        cmocka_unit_test(a_list_is_read_in_two_parts_wherever_it_is_cut),
         cmocka_unit_test(a_page_is_cut_or_refused),
         cmocka_unit_test(a_part_of_a_name_is_found_whatever_its_case),
     };
