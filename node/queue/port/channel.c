@@ -22,6 +22,7 @@
 #include "router/vhost_quota.h"
 
 #include "base/check.h"
+#include "base/u64.h"
 #include "node/formats/message/origin.h"
 #include "node/formats/message/properties.h"
 #include "node/formats/message/table.h"
@@ -193,7 +194,8 @@ static bool backend_channel_close(void *self, struct backend_channel *c)
         struct port *p = channel_port_or_null(c, group);
         if (!p) continue;
         p->lost = c->connection->lost;
-        if (!p->lost) p->orderly = (struct command_orderly_close){c->orderly, p->in_hand};
+        /* The client has seen the deliveries of a moved queue, even if their new group has not repeated them yet. */
+        if (!p->lost) p->orderly = (struct command_orderly_close){c->orderly, u64_max(p->in_hand, p->taken_over_up_to)};
         if (port_id_epoch(p->id) == b->epoch) parting_join(parting, p); /* else the cluster has closed it */
         port_close(p);
     }
