@@ -9,6 +9,7 @@
 #include "replication/group/group_internal.h"
 #include "replication/store/store_internal.h"
 #include "tests/sim/exceptions.h"
+#include "tests/sim/swarm/handovers.h"
 #include "tests/sim/swarm/swarm.h"
 
 struct stored_before {
@@ -20,9 +21,12 @@ struct stored_before {
     bool is_valid;
 };
 
-static uint64_t key_of(struct content_name name)
+/* A queue that leaves its Raft group and returns has the same names for new copies. The replica drops the old ones when it
+ * applies its own log, which it does after the transfer has begun. */
+static uint64_t key_of(const struct queue_machine *m, struct content_name name)
 {
-    return hash_u64(hash_u64(hash_u64(name.kind) + name.owner) + name.number);
+    uint64_t serial = sim_handovers_serial(m, name.owner);
+    return hash_u64(hash_u64(hash_u64(hash_u64(serial) + name.kind) + name.owner) + name.number);
 }
 
 /* Appends the struct content_item of all messages in segments. */
@@ -41,14 +45,14 @@ static void list_stored(const struct group *g, struct buf *all)
     }
 }
 
-static void record(struct stored_before *before, const struct group *g)
+static void record(struct stored_before *before, const struct group *g, const struct queue_machine *queues)
 {
     struct buf all = {0};
     list_stored(g, &all);
     map_u64_close(&before->names);
     const struct content_item *items = (const struct content_item *)all.data;
     for (size_t i = 0; i < all.size / sizeof *items; i++)
-        if (items[i].name.kind != CONTENT_HISTORY) map_u64_set(&before->names, key_of(items[i].name), before);
+        if (items[i].name.kind != CONTENT_HISTORY) map_u64_set(&before->names, key_of(queues, items[i].name), before);
     buf_set(&before->runs, g->params.store->manifest.runs);
     buf_set(&before->state, g->params.store->manifest.machine);
     before->run_count = g->params.store->manifest.run_count;
@@ -83,7 +87,7 @@ static struct cost stream_cost(const struct stored_before *before, const struct 
     return cost;
 }
 
-static struct cost queue_cost(const struct stored_before *before, const struct group *g)
+static struct cost queue_cost(const struct stored_before *before, const struct group *g, const struct queue_machine *queues)
 {
     const struct manifest *now = &g->params.store->manifest;
     struct cost cost = {.missed = (uint64_t)now->segment_count * SEGMENT_HEADER_SIZE};
@@ -94,7 +98,7 @@ static struct cost queue_cost(const struct stored_before *before, const struct g
     for (size_t i = 0; i < all.size / sizeof *items; i++) {
         struct location where = items[i].where;
         if (map_u64_set(&counted, (uint64_t)where.segment << 32 | where.offset, &cost)) continue;
-        if (map_u64_get(&before->names, key_of(items[i].name))) cost.reusable += where.size;
+        if (map_u64_get(&before->names, key_of(queues, items[i].name))) cost.reusable += where.size;
         else cost.missed += RECORD_HEADER_SIZE + where.size;
     }
     for (uint32_t i = 0; i < now->segment_count; i++) cost.files += manifest_segment(now, i).size;
@@ -118,7 +122,7 @@ static uint64_t held_record_bytes(const struct queue_machine *m)
 /* A replica that has hardly any of the queued messages copies whole files. */
 static void judge(struct sim_node *n, const struct stored_before *before, const struct group *g)
 {
-    struct cost queues = queue_cost(before, g), streams = stream_cost(before, g->params.store);
+    struct cost queues = queue_cost(before, g, node_queues(n, g->params.id)), streams = stream_cost(before, g->params.store);
     uint64_t key_bytes = queue_machine_key_bytes(node_queues(n, g->params.id));
     uint64_t held_bytes = held_record_bytes(node_queues(n, g->params.id));
     if (exception_if("keys-fetched-again", key_bytes > 0)) queues.missed += key_bytes;
@@ -145,7 +149,7 @@ void catch_up_note(struct map_u64 *replicas, struct sim_node *n, const char *lin
     if (!map_u64_get(replicas, key)) map_u64_set(replicas, key, mem_zalloc(sizeof(struct stored_before)));
     struct stored_before *before = map_u64_get(replicas, key);
     if (store_damaged_files(g->params.store)) before->is_valid = false;
-    if (strstr(line, "transfer_begins")) record(before, g);
+    if (strstr(line, "transfer_begins")) record(before, g, node_queues(n, id));
     if (exception_if("history-unproven", strstr(line, "have restarted since") != NULL)) before->is_valid = false;
     if (strstr(line, kept)) before->kept_bytes = strtoull(strstr(line, kept) + strlen(kept), NULL, 10);
     if (strstr(line, "transfer_installed") && !exception_if("transfer-unmeasured", !before->is_valid)) judge(n, before, g);

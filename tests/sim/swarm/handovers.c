@@ -119,6 +119,12 @@ bool sim_handovers_hold_clients(const struct swarm *s)
     return false;
 }
 
+uint64_t sim_handovers_serial(const struct queue_machine *m, uint64_t queue)
+{
+    struct handover_status status;
+    return queue_machine_handover(m, queue, &status) ? status.serial : 0;
+}
+
 void sim_handovers_summarize(const struct swarm *s, char *text, size_t text_size)
 {
     if (s->handovers.finished)

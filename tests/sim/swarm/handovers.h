@@ -19,5 +19,7 @@ bool sim_handovers_are_running(const struct swarm *s);
 bool sim_handovers_hold_clients(const struct swarm *s);
 /* Appends the number of moves to a seed's line of output, if it has any. */
 void sim_handovers_summarize(const struct swarm *s, char *text, size_t text_size);
+/* Returns the serial number of the queue's last move to or from this group, or 0 if the group remembers none. */
+uint64_t sim_handovers_serial(const struct queue_machine *m, uint64_t queue);
 
 #endif
