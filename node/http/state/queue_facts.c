@@ -17,6 +17,7 @@
 #include "node/queue/port/kafka_consumers.h"
 #include "router/creator.h"
 #include "router/policy.h"
+#include "router/vhost_objects.h"
 
 enum { SEARCH_ROUNDS_MAX = 8 };
 
@@ -195,8 +196,8 @@ static void next_ids(struct shard *s, void *arg)
     const struct topology *t = broker_topology(shard_broker(s));
     const struct queue_record *record = NULL;
     w->count = 0;
-    for (unsigned i = 0; i < HTTP_SLICE && (record = topology_next_queue(t, &w->cursor)); i++) {
-        if ((w->vhost.data && !slice_equal(w->vhost, record->vhost)) || topology_is_reply_queue(record->name)) continue;
+    for (unsigned i = 0; i < HTTP_SLICE && (record = vhost_next_queue(t, w->vhost, &w->cursor)); i++) {
+        if (topology_is_reply_queue(record->name)) continue;
         w->total++;
         if (!w->listing || listing_wants(w->listing, record->name)) w->ids[w->count++] = record->id;
     }
