@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/reader.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
@@ -27,7 +28,7 @@ struct filter {
 struct walk {
     struct filter filter;
     uint64_t cursor;
-    json_t *array;
+    struct buf found; /* of one slice. The shard only copies them, because its heap is slow for many short-lived objects. */
     struct buf *key, *arguments; /* of the first that fits, as it was declared; NULL: not wanted */
     bool more;
 };
@@ -99,17 +100,33 @@ static void consider(struct walk *w, const struct binding *b)
     if (!fits(f->vhost, b->vhost) || !fits(f->source, b->source) || !fits(f->destination, b->destination) ||
         (f->has_type && f->to_exchange != b->to_exchange))
         return;
+    const struct slice fields[] = {b->vhost, b->source, b->destination, b->routing_key, b->arguments};
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) buf_put_counted(&w->found, fields[i]);
+    buf_put_u8(&w->found, b->to_exchange);
+}
+
+/* Returns a new array of the bindings that consider() has copied, and that have the wanted properties key. */
+static json_t *take_found(struct walk *w)
+{
+    json_t *array = json_array();
     struct buf properties = {0};
-    put_properties_key(&properties, b);
-    if (fits(f->properties, buf_slice(&properties))) {
+    for (struct reader r = reader_of(buf_slice(&w->found)); reader_left(&r);) {
+        struct binding b = {0};
+        struct slice *const fields[] = {&b.vhost, &b.source, &b.destination, &b.routing_key, &b.arguments};
+        for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) *fields[i] = reader_counted(&r);
+        b.to_exchange = reader_u8(&r);
+        buf_clear(&properties);
+        put_properties_key(&properties, &b);
+        if (!fits(w->filter.properties, buf_slice(&properties))) continue;
         if (w->key) {
-            buf_put_slice(w->key, b->routing_key);
-            buf_put_slice(w->arguments, b->arguments);
+            buf_put_slice(w->key, b.routing_key);
+            buf_put_slice(w->arguments, b.arguments);
             w->key = NULL;
         }
-        json_array_append_new(w->array, binding_json(b, buf_slice(&properties)));
+        json_array_append_new(array, binding_json(&b, buf_slice(&properties)));
     }
     buf_close(&properties);
+    return array;
 }
 
 /* Every queue is bound to the default exchange by its name. `q` may be NULL. */
@@ -145,10 +162,11 @@ static void walk_over(struct request *r, void (*slice)(struct shard *s, void *ar
 {
     w->cursor = 0;
     do {
-        w->array = json_array();
+        buf_clear(&w->found);
         shard_call_any(node_shard(r->http->params.node, 0), slice, w);
-        sink.add(sink.self, caller_filter(r, w->array));
+        sink.add(sink.self, caller_filter(r, take_found(w)));
     } while (w->more && !http_is_interrupted(r->http));
+    buf_close(&w->found);
 }
 
 static void collect(struct request *r, const struct filter *filter, struct buf *key, struct buf *arguments,
