@@ -119,7 +119,14 @@ static uint32_t group_of(const struct check *c, const struct probe *p)
     return queue ? queue->group : 0;
 }
 
-/* Replicas that are still moving would make the majorities uncertain. */
+static bool fetches_snapshot(const struct world *w, uint32_t group)
+{
+    for (uint8_t id = 1; id <= w->node_count; id++)
+        if (node_group(w->nodes[id], group) && group_awaits_copy(node_group(w->nodes[id], group))) return true;
+    return false;
+}
+
+/* Replicas that are still moving or catching up would make the majorities uncertain. */
 static bool is_calm(const struct check *c)
 {
     for (const struct probe *p = c->probes; p < c->probes + QUEUES; p++)
@@ -130,6 +137,7 @@ static bool is_calm(const struct check *c)
         struct group_status status;
         uint32_t servers = 0;
         if (!world_leader_of(c->s->w, group, &status)) continue;
+        if (fetches_snapshot(c->s->w, group)) return false;
         const struct placed *placed = topology_placed(t, group);
         for (uint32_t i = 0; i < status.member_count; i++) {
             if (status.witness[i]) continue;
