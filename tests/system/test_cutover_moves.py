@@ -228,7 +228,9 @@ def test_round_trip_with_links(version):
         assert_links_run_on(both, warren)
         assert west.api.find(path_of("exchanges", "/", "federation: fed -> east A")), "RabbitMQ's link will begin by deleting B"
         front.fill("new", [], QUORUM)
-        assert (warren.api.get("/api/queues/%2F/new").get("delivery_limit") == 20) == (version != "3.10")
+        assert warren.api.get("/api/queues/%2F/new").get("rabbitmq_defaults", "3.10") == version
+        kit.wait_for("the queue's Raft group has its settings",
+                     lambda: (warren.api.get("/api/queues/%2F/new").get("delivery_limit") == 20) == (version != "3.10"))
         assert warren.api.get("/api/vhosts/%2F")["consumer_timeout"] == (1_800_000 if version == "3.10" else 7_200_000)
         front.fill("log", [b"second"], STREAM)
         front.fill("taken", [b"returns"])
