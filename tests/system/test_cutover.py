@@ -1,5 +1,6 @@
 """warrenctl migrate cutover: its plan, its refusals, and a move from RabbitMQ 3.10 and back."""
 
+import contextlib
 import time
 from unittest import mock
 
@@ -137,7 +138,7 @@ def assert_links_carry(both, side, west):
 def test_there_and_back():
     """The guide's commands move a backlog, a stream with its offset, a scheduled message and links from RabbitMQ 3.10, and back"""
     dry_run, cut_over, finish, abort, back = commands.blocks((ROOT / "docs/operate/migration.md").read_text(encoding="utf-8"), "sh")
-    with site(plugins=LINK_PLUGINS) as both, add_links(both) as west, commands.folder_of_a_reader() as folder:
+    with site(plugins=LINK_PLUGINS) as both, commands.folder_of_a_reader() as folder, contextlib.ExitStack() as stack:
         def run(block):
             script = dry_run.partition("warrenctl")[0] + block
             changes = {"http://10.0.0.1:15672": both.warren.url, "http://10.0.0.9:15672": both.rabbit.url, "old-password": f"'{PASSWORD}'",
@@ -165,6 +166,7 @@ def test_there_and_back():
         assert "No cut-over" in run(abort)
         both.assert_no_migration()
 
+        west = stack.enter_context(add_links(both))     # With a policy on RabbitMQ 3.10, each command waits for its statistics.
         send(front, "later", [b"due"], expiration=str(DELAY_S * 1000))
         due = time.monotonic() + DELAY_S
         with both.rabbit.connected() as direct, both.rabbit.streams():
@@ -186,6 +188,7 @@ def test_there_and_back():
         kit.wait_for("the drain is over", lambda: both.status().get("can_stop_source", True), 60, 1)
         assert "can be stopped" in run(finish) or "Keep" not in report
 
+        both.rabbit.api.delete("/api/policies/%2F/fed")     # The way back copies it again.
         send(front, "order.new", orders, "amq.topic")
         front.fill("clicks", clicks[20:], STREAM)
         read_on(front, "clicks", "reader", 7)
