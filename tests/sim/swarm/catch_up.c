@@ -1,12 +1,14 @@
 /* Checks that a checkpoint transfer costs what the replica has missed: messages and stream data that it had stored when
  * the transfer began are not fetched again. */
+#include "tests/sim/swarm/catch_up.h"
+
 #include <stdlib.h>
 
 #include "base/hash.h"
 #include "node/queue/machine/contents.h"
 #include "node/queue/machine/paged_keys.h"
 #include "node/queue/machine/queues/transaction_held.h"
-#include "replication/group/group_internal.h"
+#include "replication/group/snapshot_internal.h"
 #include "replication/store/store_internal.h"
 #include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/handovers.h"
@@ -14,6 +16,8 @@
 
 struct stored_before {
     struct map_u64 names; /* a set */
+    struct map_u64 serials;  /* by queue: 1 more than the serial number of its last move */
+    struct map_u64 departed; /* the set of those queues that the replica has dropped since */
     struct buf runs;      /* as in a manifest */
     struct buf state;     /* of the machine */
     uint32_t run_count;
@@ -21,12 +25,9 @@ struct stored_before {
     bool is_valid;
 };
 
-/* A queue that leaves its Raft group and returns has the same names for new copies. The replica drops the old ones when it
- * applies its own log, which it does after the transfer has begun. */
-static uint64_t key_of(const struct queue_machine *m, struct content_name name)
+static uint64_t key_of(struct content_name name)
 {
-    uint64_t serial = sim_handovers_serial(m, name.owner);
-    return hash_u64(hash_u64(hash_u64(hash_u64(serial) + name.kind) + name.owner) + name.number);
+    return hash_u64(hash_u64(hash_u64(name.kind) + name.owner) + name.number);
 }
 
 /* Appends the struct content_item of all messages in segments. */
@@ -45,14 +46,25 @@ static void list_stored(const struct group *g, struct buf *all)
     }
 }
 
+static void *serial_of(const struct queue_machine *m, uint64_t queue)
+{
+    return queue_machine_settings(m, queue) ? (void *)(uintptr_t)(sim_handovers_serial(m, queue) + 1) : NULL;
+}
+
 static void record(struct stored_before *before, const struct group *g, const struct queue_machine *queues)
 {
     struct buf all = {0};
     list_stored(g, &all);
     map_u64_close(&before->names);
+    map_u64_close(&before->serials);
+    map_u64_close(&before->departed);
     const struct content_item *items = (const struct content_item *)all.data;
-    for (size_t i = 0; i < all.size / sizeof *items; i++)
-        if (items[i].name.kind != CONTENT_HISTORY) map_u64_set(&before->names, key_of(queues, items[i].name), before);
+    for (size_t i = 0; i < all.size / sizeof *items; i++) {
+        struct content_name name = items[i].name;
+        if (name.kind != CONTENT_HISTORY) map_u64_set(&before->names, key_of(name), before);
+        void *serial = name.kind == CONTENT_QUEUED ? serial_of(queues, name.owner) : NULL;
+        if (serial) map_u64_set(&before->serials, name.owner, serial);
+    }
     buf_set(&before->runs, g->params.store->manifest.runs);
     buf_set(&before->state, g->params.store->manifest.machine);
     before->run_count = g->params.store->manifest.run_count;
@@ -87,7 +99,7 @@ static struct cost stream_cost(const struct stored_before *before, const struct 
     return cost;
 }
 
-static struct cost queue_cost(const struct stored_before *before, const struct group *g, const struct queue_machine *queues)
+static struct cost queue_cost(const struct stored_before *before, const struct group *g)
 {
     const struct manifest *now = &g->params.store->manifest;
     struct cost cost = {.missed = (uint64_t)now->segment_count * SEGMENT_HEADER_SIZE};
@@ -98,7 +110,9 @@ static struct cost queue_cost(const struct stored_before *before, const struct g
     for (size_t i = 0; i < all.size / sizeof *items; i++) {
         struct location where = items[i].where;
         if (map_u64_set(&counted, (uint64_t)where.segment << 32 | where.offset, &cost)) continue;
-        if (map_u64_get(&before->names, key_of(queues, items[i].name))) cost.reusable += where.size;
+        struct content_name name = items[i].name;
+        bool was_dropped = name.kind == CONTENT_QUEUED && map_u64_get(&before->departed, name.owner);
+        if (!was_dropped && map_u64_get(&before->names, key_of(name))) cost.reusable += where.size;
         else cost.missed += RECORD_HEADER_SIZE + where.size;
     }
     for (uint32_t i = 0; i < now->segment_count; i++) cost.files += manifest_segment(now, i).size;
@@ -122,7 +136,7 @@ static uint64_t held_record_bytes(const struct queue_machine *m)
 /* A replica that has hardly any of the queued messages copies whole files. */
 static void judge(struct sim_node *n, const struct stored_before *before, const struct group *g)
 {
-    struct cost queues = queue_cost(before, g, node_queues(n, g->params.id)), streams = stream_cost(before, g->params.store);
+    struct cost queues = queue_cost(before, g), streams = stream_cost(before, g->params.store);
     uint64_t key_bytes = queue_machine_key_bytes(node_queues(n, g->params.id));
     uint64_t held_bytes = held_record_bytes(node_queues(n, g->params.id));
     if (exception_if("keys-fetched-again", key_bytes > 0)) queues.missed += key_bytes;
@@ -155,11 +169,30 @@ void catch_up_note(struct map_u64 *replicas, struct sim_node *n, const char *lin
     if (strstr(line, "transfer_installed") && !exception_if("transfer-unmeasured", !before->is_valid)) judge(n, before, g);
 }
 
+/* A replica applies its own log after the transfer has begun. If that moves a queue away, the replica drops the messages,
+ * although they return under the same names. It must still reuse those of a queue that has moved without its knowledge. */
+void catch_up_tick(struct swarm *s)
+{
+    struct stored_before *before;
+    uint64_t key, queue;
+    for (size_t at = 0; (before = map_u64_next(&s->catch_ups, &at, &key));) {
+        struct sim_node *n = s->w->nodes[key & UINT8_MAX];
+        const struct group *g = node_group(n, (uint32_t)(key >> 8));
+        const struct queue_machine *m = g ? node_queues(n, g->params.id) : NULL;
+        if (!m || !g->installs || !g->installs->receiving || g->installs->in.stage > FETCHING_SEGMENTS) continue;
+        const void *serial;
+        for (size_t i = 0; (serial = map_u64_next(&before->serials, &i, &queue));)
+            if (serial != serial_of(m, queue)) map_u64_set(&before->departed, queue, before);
+    }
+}
+
 void catch_up_close(struct map_u64 *replicas)
 {
     struct stored_before *before;
     for (size_t at = 0; (before = map_u64_next(replicas, &at, NULL));) {
         map_u64_close(&before->names);
+        map_u64_close(&before->serials);
+        map_u64_close(&before->departed);
         buf_close(&before->runs);
         buf_close(&before->state);
         mem_free(before);

@@ -5,6 +5,7 @@
 #include "tests/sim/exceptions.h"
 #include "tests/sim/kafka/workload.h"
 #include "tests/sim/mqtt/fleet.h"
+#include "tests/sim/swarm/catch_up.h"
 #include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/handovers.h"
 #include "tests/sim/swarm/hooks.h"
@@ -92,6 +93,7 @@ static void tick(struct swarm *s)
     shortage_check_blocks(s);
     if (s->phase != PHASE_SETUP || cluster_level(s) >= LEVEL_OLDEST_PEER) clients_tick(s);
     for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
+    catch_up_tick(s);
     if (w->now_ms % HEALTH_CHECK_MS) return;
     health_check(s);
     sim_loans_count(s->loans, w);
