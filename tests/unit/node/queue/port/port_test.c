@@ -75,12 +75,36 @@ static void a_refusal_outlasts_the_late_confirm_of_an_earlier_command(void **sta
     assert_int_equal(p->refused_count, 0);
 }
 
+/* The group sets `redelivered` only up to the number in the close. The numbers of a take-over lie beyond what has arrived. */
+static void a_close_reports_the_deliveries_of_a_moved_queue_as_seen(void **state)
+{
+    const struct {
+        uint64_t in_hand, taken_over_up_to, seen;
+    } cases[] = {{3, 0, 3}, {3, 900, 900}, {901, 900, 901}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct broker_connection *connection = broker_connection_open(*state);
+        const struct backend *backend = broker_connection_backend(connection);
+        struct backend_channel *channel = backend->channel_open(backend->self, 1);
+        struct port *p = channel_port(channel, GROUP);
+        command_empty_encode(port_write(p), COMMAND_RECEIPT); /* This keeps the port open until the group has applied it. */
+        port_written(p);
+        p->in_hand = cases[i].in_hand;
+        p->taken_over_up_to = cases[i].taken_over_up_to;
+        backend->orderly(backend->self, channel, CLOSE_FAILS_NONE);
+        assert_false(backend->channel_close(backend->self, channel));
+        assert_int_equal(p->orderly.kind, CLOSE_FAILS_NONE);
+        assert_int_equal(p->orderly.received, cases[i].seen);
+        broker_connection_close(connection);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_late_answer_to_a_closed_port_finds_no_other, set_up, tear_down),
         cmocka_unit_test_setup_teardown(names_begin_again_without_those_in_use, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_refusal_outlasts_the_late_confirm_of_an_earlier_command, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_close_reports_the_deliveries_of_a_moved_queue_as_seen, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
