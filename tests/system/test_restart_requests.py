@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import kit
+from ctl_kit import on
 from http_api import Api
 
 REQUESTS = [("GET", "/queues/shop/orders", ""), ("GET", "/queues/shop/events", ""), ("GET", "/queues/shop/orders/bindings", ""),
@@ -43,7 +44,7 @@ def ask_locally(node, method, path, body):
 
 
 def test_without_a_majority():
-    """A node that has restarted alone does not claim that a queue or its vhost is missing"""
+    """A node that has restarted alone does not claim that a queue or its vhost is missing, but still describes itself"""
     with kit.cluster(settings=settings()) as cluster:
         alone = cluster.nodes[0]
         kit.kill(alone)
@@ -55,6 +56,8 @@ def test_without_a_majority():
         with ThreadPoolExecutor(len(REQUESTS)) as pool:
             statuses = list(pool.map(lambda request: ask_locally(alone, *request), REQUESTS))
         assert dict(zip(REQUESTS, statuses)) == dict.fromkeys(REQUESTS, "503")
+        assert "Virtual host count: unknown" in on(alone, "status")
+        assert "End of server status report" in on(alone, "report")
 
 
 @pytest.mark.parametrize("nodes", [1, 3])

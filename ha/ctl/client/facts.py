@@ -1,7 +1,9 @@
 """What the API tells of nodes and the cluster, in the shape that several commands show."""
 
+import typing
+
 from ..cli.outcome import Failure, Refused
-from .api import path_of
+from .api import Api, path_of
 
 PURPOSES = {"amqp": "AMQP 0-9-1 and AMQP 1.0", "amqp/ssl": "AMQP 0-9-1 and AMQP 1.0 over TLS",
             "http": "HTTP API", "https": "HTTP API over TLS",
@@ -24,6 +26,16 @@ def node_of(call, name=None):
     if found is None:
         raise Failure(f"node '{name}' is not in the cluster")
     return found
+
+
+def vhosts_if_known(api: Api) -> list[dict[str, typing.Any]] | None:
+    """Returns None while a restarted node has not caught up. Commands that help to find out why must still work then."""
+    try:
+        return api.get("/api/vhosts")
+    except Refused as refused:
+        if refused.status != 503:
+            raise
+        return None
 
 
 def program_of(node):

@@ -88,7 +88,7 @@ def report(call):
                  "shovel_status", "federation_status"):
         run_command(call.tool, commands.find(name, commands.OWN_NAME), [name, *shared])
         print(flush=True)
-    for vhost in call.api.get("/api/vhosts"):
+    for vhost in facts.vhosts_if_known(call.api) or []:
         for name in ("list_queues", "list_exchanges", "list_bindings", "list_permissions", "list_policies",
                      "list_parameters"):
             masked = ["--hide-passwords"] if name == "list_parameters" else []      # Reports are passed on to others.

@@ -116,7 +116,7 @@ def status_data(call):
     node = facts.node_of(call)
     overview = call.api.get("/api/overview")
     memory = facts.memory_of(call, call.node)
-    totals = overview.get("object_totals", {})
+    totals, vhosts = overview.get("object_totals", {}), facts.vhosts_if_known(call.api)
     return {"active_plugins": facts.plugins_of(node), "alarms": facts.alarms_of(node),
             "config_files": node.get("config_files") or [], "data_directory": node.get("db_dir") or "",
             "disk_free": node.get("disk_free"), "disk_free_limit": node.get("disk_free_limit"),
@@ -132,7 +132,7 @@ def status_data(call):
             "rabbitmq_version": overview.get("rabbitmq_version", ""), "raft_data_directory": node.get("db_dir") or "",
             "release_series_support_status": overview.get("release_series_support_status", "supported"),
             "run_queue": node.get("run_queue", 0), "tags": overview.get("node_tags") or {},
-            "totals": {"virtual_host_count": len(call.api.get("/api/vhosts")),
+            "totals": {"virtual_host_count": None if vhosts is None else len(vhosts),
                        "connection_count": totals.get("connections", 0), "queue_count": totals.get("queues", 0)},
             "integrity": node.get("integrity"),
             "uptime": node.get("uptime", 0) // 1000,
@@ -161,6 +161,7 @@ def unit_of(call):
 def status_text(call, data):
     unit, files = unit_of(call), data["file_descriptors"]
     total = facts.total_memory({"mem_used": data["mem_used"]}, data["memory"])
+    vhosts = data["totals"]["virtual_host_count"]
     sections = [
         ("Runtime", [f"OS PID: {data['pid']}", f"OS: {data['os']}", f"Uptime (seconds): {data['uptime']}",
                      f"Is under maintenance?: {'true' if data['is_under_maintenance'] else 'false'}",
@@ -185,7 +186,7 @@ def status_text(call, data):
         ("Data integrity", integrity_lines(data["integrity"])),
         ("Totals", [f"Connection count: {data['totals']['connection_count']}",
                     f"Queue count: {data['totals']['queue_count']}",
-                    f"Virtual host count: {data['totals']['virtual_host_count']}"]),
+                    f"Virtual host count: {'unknown' if vhosts is None else vhosts}"]),
         ("Listeners", [facts.listener_line(listener) for listener in data["listeners"]])]
     return in_sections(sections)
 

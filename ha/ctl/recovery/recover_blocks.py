@@ -55,7 +55,7 @@ def of_cluster(api: Api) -> list[Finding]:
     findings = [finding for node in api.get("/api/nodes") if node.get("running") for finding in of_node(node, is_standby)]
     if not is_standby and any(finding.kind == "disk_alarm" for finding in findings):
         findings += of_dead_letters(api)
-    for vhost in api.get("/api/vhosts"):
+    for vhost in facts.vhosts_if_known(api) or []:
         if vhost.get("storage_quota", {}).get("reached"):
             findings.append(Finding("storage_quota", f"The vhost {escape.line(vhost['name'])} has reached its storage quota, so its "
                                     "publishers are blocked.",
