@@ -142,10 +142,27 @@ static struct stat_table *find_stream_reads(struct request *r, const struct queu
     return queues->has_streams ? stream_reads_everywhere(r, scope) : NULL;
 }
 
-static void put_quota(struct shard *s, void *vhost)
+static void put_quotas(struct shard *s, void *vhosts)
 {
-    struct quota_usage quota = quota_usage_of(shard_broker(s), slice_json(json_object_get(vhost, "name")));
-    if (quota.limit_bytes >= 0) json_put(vhost, "storage_quota", quota_json(&quota));
+    json_t *vhost;
+    for (size_t i = 0; (vhost = json_array_get(vhosts, i)); i++) {
+        struct quota_usage quota = quota_usage_of(shard_broker(s), slice_json(json_object_get(vhost, "name")));
+        if (quota.limit_bytes >= 0) json_put(vhost, "storage_quota", quota_json(&quota));
+    }
+}
+
+/* Adds what only a shard knows to each of the `vhosts`. Asking it for each would cost more than all the rest. */
+static void put_states(struct request *r, json_t *vhosts)
+{
+    struct members members;
+    json_t *state = json_object();
+    members_open(r->http, &members);
+    for (unsigned i = 0; i < NODE_IDS; i++)
+        if (members.names[i]) json_put(state, members.names[i], json_string(members.up[i] ? "running" : "nodedown"));
+    members_close(&members);
+    for (size_t i = 0; i < json_array_size(vhosts); i++) json_object_set(json_array_get(vhosts, i), "cluster_state", state);
+    json_decref(state);
+    shard_call_any(node_shard(r->http->params.node, 0), put_quotas, vhosts);
 }
 
 static void set_missing(json_t *o, const char *name, json_t *value)
@@ -158,8 +175,7 @@ static void set_missing(json_t *o, const char *name, json_t *value)
 static json_t *show(struct request *r, json_t *o, const struct queue_sums *queues, struct stat_table *stream_reads)
 {
     static const char *const described[] = {"description", "tags", "default_queue_type"};
-    struct members members;
-    json_t *state = json_object(), *metadata = json_object();
+    json_t *metadata = json_object();
     set_missing(o, "description", json_string(""));
     set_missing(o, "tags", json_array());
     set_missing(o, "default_queue_type", json_string("undefined"));
@@ -168,13 +184,7 @@ static json_t *show(struct request *r, json_t *o, const struct queue_sums *queue
     for (size_t i = 0; i < sizeof described / sizeof described[0]; i++)
         json_object_set(metadata, described[i], json_object_get(o, described[i]));
     json_put(o, "metadata", metadata);
-    members_open(r->http, &members);
-    for (unsigned i = 0; i < NODE_IDS; i++)
-        if (members.names[i]) json_put(state, members.names[i], json_string(members.up[i] ? "running" : "nodedown"));
-    members_close(&members);
-    json_put(o, "cluster_state", state);
     put_counts(o, r, queues);
-    shard_call_any(node_shard(r->http->params.node, 0), put_quota, o);
     stream_reads_add(stream_reads, READS_OF_VHOST, slice_json(json_object_get(o, "name")), o);
     return o;
 }
@@ -191,6 +201,7 @@ struct vhost_listing {
 static void add_vhosts(void *arg, json_t *batch)
 {
     struct vhost_listing *v = arg;
+    put_states(v->request, batch);
     for (size_t i = 0; i < json_array_size(batch); i++) {
         json_t *one = json_array_get(batch, i);
         struct slice name = slice_json(json_object_get(one, "name"));
@@ -237,6 +248,9 @@ void api_vhost_get(struct request *r, struct answer *a)
     json_put(o, "name", json_slice(r->captures[0]));
     queue_sums_open(&queues, r, r->captures[0]);
     struct stat_table *reads = find_stream_reads(r, &queues);
+    json_t *alone = json_pack("[O]", o);
+    put_states(r, alone);
+    json_decref(alone);
     show(r, o, &queues, reads);
     stat_table_destroy(reads);
     answer_json(a, columns_of(o, request_query(r, "columns")));
