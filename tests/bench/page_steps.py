@@ -98,6 +98,7 @@ STEPS = (
     Step("catch-up", "tests/bench/catch_up", "--megabytes 20 --seconds 0.5 --rounds 1 --written kafka", compared=None),
     Step("archive-restore", "tests/bench/archive_restore --build {build}", "--batches 100", compared=None),
     Step("disk", "tests/bench/disk --build {build}", "--only fan-out", compared=None),
+    Step("growth", "tests/bench/growth --binary {build}/warrend", "--only users --scale 0.1 --rounds 1", compared=None),
     Step("scale", f"{RUN} --systems warren --rounds 1 --set shards=1 --only scale-queues,mirrored-depth", None, is_long=True),
     Step("billion", f"{RUN} --systems warren --quick --only billion", None, is_long=True),
 )

@@ -46,6 +46,17 @@ def test_catch_up() -> None:
     assert all(float(row[6]) > 0 for row in rows), output
 
 
+@pytest.mark.limit(300)
+def test_growth(tmp_path: pathlib.Path) -> None:
+    """With ten times the policies, a change of one costs about the same, and each step of the benchmark has a figure"""
+    file = tmp_path / "growth.json"
+    subprocess.run([ROOT / "tests/bench/growth", "--binary", kit.binary(), "--only", "policies", "--scale", "0.2", "--rounds", "1",
+                    "--json", file], check=False)
+    result = json.loads(file.read_text())["policies"]
+    assert len(result["large"]) == 14 and all(cost > 0 for cost in result["large"].values()), result
+    assert result["ratios"]["change"] < 4, result     # The goal is 2, but other tests disturb the measurement.
+
+
 def test_page_comparison(tmp_path: pathlib.Path) -> None:
     """The rows of the performance page are compared with a baseline, and a worse one fails the comparison"""
     done = subprocess.run([ROOT / "tests/bench/page", "--build", pathlib.Path(kit.binary()).parent, "--baseline", kit.binary(), "--smoke",
