@@ -4,6 +4,7 @@ import contextlib
 import json
 import re
 import signal
+import subprocess
 import threading
 from unittest import mock
 
@@ -12,7 +13,8 @@ import pytest
 import kit
 import mqtt_kit
 from cutover_kit import LINK_PLUGINS, add_links, assert_links_run_on, await_link, federate, links_of, site
-from migrate_kit import QUORUM, STREAM, Side, path_of, send
+from migrate_kit import EVERYTHING, QUORUM, STREAM, Side, path_of, send
+from places import ROOT
 
 from ctl.cutover import behaviour, differences, link_plan, unreadable
 from ctl.cutover.behaviour import Behaviour
@@ -90,6 +92,30 @@ def test_retained_messages_of_warren():
         client = mqtt_kit.logged_in(cluster.nodes[0])
         client.publish("door", b"locked", retain=True)
         kit.wait_for("the message is named", lambda: "retained" in str(unreadable.find(warren, None)))
+
+
+def test_finish_deletes_unused_exchanges():
+    """An exchange of the way back stays in Warren while a message names it, also one that a consumer holds, and no longer"""
+    with kit.cluster(1) as cluster:
+        def finish():
+            return subprocess.check_output([ROOT / "ha" / "warrenctl", "--url", side.url, "--username", "guest", "--password", "guest",
+                                            "migrate", "finish"], text=True)
+
+        side = Side("Warren", f"http://127.0.0.1:{cluster.nodes[0].http_port}", cluster.nodes[0].amqp_port, 0)
+        with side.connected() as connection:
+            for name in ("used", "unused"):
+                kit.declare(connection, name)
+                connection.call(1, "exchange.declare", exchange=f"warren-cutover.{name}", type="fanout", durable=True)
+                connection.call(1, "queue.bind", queue=name, exchange=f"warren-cutover.{name}")
+            send(side, "key", [b"returned"], "warren-cutover.used")
+            connection.call(1, "basic.consume", queue="used")
+            assert connection.poll(kit.PATIENCE)
+            assert "Warren keeps 1 exchanges" in finish() and helper_exchanges(side) == ["warren-cutover.used"]
+        side.take("used", 1)
+        side.api.delete("/api/permissions/%2F/guest")
+        assert "lack the permissions" in finish() and helper_exchanges(side) == ["warren-cutover.used"]
+        side.api.put("/api/permissions/%2F/guest", EVERYTHING)
+        assert finish() == "No migration is in progress.\n" and not helper_exchanges(side)
 
 
 def test_behaviour_of_a_vhost():

@@ -42,19 +42,35 @@ def discard_streams(pair: Pair) -> None:
         pair.warren.api.find_and_delete(path_of("queues", *key))
 
 
-def discard_exchanges(pair: Pair) -> None:
-    """Deletes the exchanges through which messages have returned to RabbitMQ. Call it when all messages have moved.
+def discard_exchanges(pair: Pair) -> list[str]:
+    """Deletes the exchanges through which messages have returned to RabbitMQ, and explains those that stay in Warren.
 
-    A consumer may publish a retry to the exchange of its delivery, so Warren keeps one while a queued message names it."""
+    Call it when all messages have moved."""
     if not pair.is_forward:
-        return
-    for key in _exchanges_of(pair.warren):
-        bindings = pair.warren.api.find(path_of("exchanges", *key, "bindings", "source")) or []
-        if not any(_is_named(pair.warren, (key[0], one["destination"]), key[1]) for one in bindings):
-            pair.warren.api.find_and_delete(path_of("exchanges", *key))
+        return []
     with contextlib.suppress(Failure):  # RabbitMQ may have been stopped.
         for key in _exchanges_of(pair.rabbit):
             pair.rabbit.api.find_and_delete(path_of("exchanges", *key))
+    return discard_unused_exchanges(pair.warren)
+
+
+def discard_unused_exchanges(warren: Broker) -> list[str]:
+    """Explains those that stay. A consumer may publish a retry to its delivery's exchange, so one stays while a message names it."""
+    kept, denied = 0, set()
+    for key in _exchanges_of(warren):
+        try:
+            bindings = warren.api.find(path_of("exchanges", *key, "bindings", "source")) or []
+            if any(_is_named(warren, (key[0], one["destination"]), key[1]) for one in bindings):
+                kept += 1
+            else:
+                warren.api.find_and_delete(path_of("exchanges", *key))
+        except Refused as refused:
+            if refused.status not in (401, 403):
+                raise
+            denied.add(key[0])
+    return [*([f"Warren keeps {kept} exchanges {RETURN_PREFIX}*, to which the consumers of queued messages can publish retries. When "
+               "those messages are consumed, warrenctl migrate finish deletes them."] if kept else []),
+            *(f"You lack the permissions to delete the exchanges {RETURN_PREFIX}* in vhost '{vhost}'." for vhost in sorted(denied))]
 
 
 def about_exchanges(pair: Pair) -> list[str]:

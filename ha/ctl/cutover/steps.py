@@ -338,9 +338,10 @@ class Cutover:
         """Removes what the cut-over has created for itself. RabbitMQ may have been stopped. Returns what is left to the operator."""
         pair = self.pair
         self._stop_shovels()
+        advice = []
         if self.state["step"] == DONE:
             fence.seal(pair)
-            round_trip.discard_exchanges(pair)
+            advice = round_trip.discard_exchanges(pair)
         try:
             migrate_link.delete_objects(pair.rabbit)
             migrate_limits.restore_default_limits(pair.rabbit)
@@ -352,6 +353,6 @@ class Cutover:
             self.journal.write_list(fence.PERMISSIONS, closed)
             self.journal.record(**self.state["draining"], draining=None, lengths=lengths_of_drain(self.state))
             return ["The drain of the other vhosts continues."]
-        advice = [*round_trip.about_exchanges(pair), *pair.delete_users()]
+        advice += [*round_trip.about_exchanges(pair), *pair.delete_users()]
         pair.store.destroy()
         return advice

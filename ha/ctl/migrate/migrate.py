@@ -12,8 +12,9 @@ from ..cli.redact import without_password
 from ..client.api import login_of
 from ..commands import OWN, command
 from ..cutover import command as cutover_command
+from ..cutover import round_trip
 from ..cutover.journal import Journal
-from .migrate_brokers import OWN_NAME, Rabbit, source_api
+from .migrate_brokers import OWN_NAME, Broker, Rabbit, source_api
 from .migrate_findings import RISK_KINDS
 from .migrate_state import FINISH_BRIDGE, Store, has_bridge
 
@@ -67,7 +68,8 @@ def finish(call: Call, journal: Journal | None) -> Report:
         return cutover_command.finish(call, journal)
     if not Store(call).is_foreign():
         Store(call).destroy()   # An interrupted command can have left the vhost.
-    return Report(NO_MIGRATION, {"result": "ok", "findings": [], "is_complete": True})
+    advice = round_trip.discard_unused_exchanges(Broker("Warren", call.api, None))
+    return Report("\n".join([NO_MIGRATION, *advice]), {"result": "ok", "findings": [], "is_complete": True, "advice": advice})
 
 
 SUBCOMMANDS = {"cutover": (cutover, "move whole vhosts in one short pause, and switch their clients"),
