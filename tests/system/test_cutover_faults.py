@@ -376,6 +376,32 @@ def test_warren_fails_before_the_move():
         assert_links_run_on(both, both.warren)
 
 
+@pytest.mark.long
+@pytest.mark.heavy
+@pytest.mark.limit(300)
+@pytest.mark.parametrize("is_draining", [False, True])
+def test_rabbitmq_freezes_on_the_way_back(is_draining):
+    """--abort --overtake reopens Warren without RabbitMQ, and the messages that have moved return when RabbitMQ does"""
+    with site() as both:
+        if is_draining:
+            schedule(both.rabbit, 600)
+        assert both.cut_over()["can_stop_source"] != is_draining
+        fill_backlogs(both.warren)
+        pids = both.brokers.pids()
+        interrupted_at(both, "move", "--back")
+        try:
+            for pid in pids:
+                os.kill(pid, signal.SIGSTOP)
+            output = both.migrate("cutover", "--abort", "--overtake", "--timeout", "10", fails=True)
+            assert "The clients use Warren" in output and not both.is_paused() and both.product() == "Warren", output
+        finally:
+            for pid in pids:
+                os.kill(pid, signal.SIGCONT)
+        assert "has all its messages" in both.migrate("cutover", "--abort")
+        both.assert_no_migration()
+        take_backlogs(both.front, is_ordered=False)
+
+
 def consume_plainly(side, name):
     """Counts the bodies without decoding a frame, so that only RabbitMQ limits the rate."""
     with side.connected() as connection:

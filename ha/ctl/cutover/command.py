@@ -115,7 +115,9 @@ def _begin(call: Call, switched: Journal | None, administrator: Rabbit | None) -
              "is_whole": earlier["is_whole"] if reversed_vhosts else not chosen,
              "login": earlier.get("login") or f"amqp://{OWN_NAME}:{secrets.token_hex(24)}@rabbitmq/", "cluster_id": rabbit.cluster_id(),
              "lengths": {}, "overtakes": False, "reverses": bool(reversed_vhosts), **_address_of(rabbit), **_chosen(call, {})}
-    if earlier and not reversed_vhosts:
+    if reversed_vhosts:     # An abort has to know this while the target is down.
+        state["target_delays"] = bool(migrate_scheduled.delayed_exchanges(target))
+    elif earlier:
         state.update(lengths=steps.lengths_of_drain(earlier),
                      draining={name: value for name, value in earlier.items() if name not in ("login", "owner", "lengths", "draining")})
     if not call.option("dry-run"):
@@ -171,7 +173,7 @@ def _abort(call: Call, journal: Journal, administrator: Rabbit | None) -> Report
     if step in (steps.SWITCH, steps.DRAIN, steps.DONE):
         option = "--no-back" if journal.state["is_back"] else "--back"
         raise Failure(f"the switch has begun, so both brokers can have new messages; reverse the cut-over with {option} instead")
-    if journal.state["reverses"] and step not in steps.ABORT_STEPS:
+    if journal.state.get("target_delays") and step not in steps.ABORT_STEPS:
         exchanges = migrate_scheduled.delayed_exchanges(_target_of(call, journal, administrator))
         steps.refuse_unsafe(risk("schedule", "the messages of these delayed exchanges would no longer move when they are due; complete the "
                                              "reversal instead, and then cut over again", (named(key_of(one)) for one in exchanges)),
@@ -292,7 +294,7 @@ def _situation(pair: Pair) -> str:
     if step in steps.ABORT_STEPS:
         return f"The abort is at the step '{step}'. Repeat warrenctl migrate cutover --abort" + (
             f"; with --overtake, it reopens {pair.source.title} at once and gives up the order. The clients are paused."
-            if pair.journal.state.get("is_paused") else ".")
+            if pair.journal.state.get("is_paused") else f". The clients use {pair.source.title}.")
     if step in (steps.DRAIN, steps.DONE):
         return f"The clients use {pair.target.title}."
     if step == steps.SWITCH:

@@ -255,11 +255,11 @@ class Cutover:
         """Returned messages join the end of their queue, so the rest of it has to leave first."""
         pair = self.pair
         self._stop_shovels()
+        if self.state["overtakes"]:     # before any request to the target, whose failure may be the reason for the abort
+            self._open_source()
         fence.unseal(pair.target)
         fence.silence_target(pair)
-        if self.state["overtakes"]:
-            self._open_source()
-        else:
+        if not self.state["overtakes"]:
             moved = {key for key, count in counts(pair.target, self._counts(BACKLOG)).items() if count}
             if moved:
                 Mover(pair, pair.source).empty(moved)
