@@ -24,7 +24,6 @@ struct channel *channel_open(struct amqp_session *s, uint16_t number)
     list_init(&ch->held);
     list_init(&ch->log_places);
     map_str_guard(&ch->consumer_tags);
-    transaction_init(&ch->tx.open, &ch->publisher, &ch->tx.bytes);
     session_place_channel(s, number, ch);
     s->channel_count++;
     s->open_channel_count++;
@@ -58,7 +57,7 @@ void channel_release(struct channel *ch)
     log_places_close(ch);
     deliveries_close(&ch->deliveries);
     publisher_close(&ch->publisher);
-    transaction_close(&ch->tx.open);
+    if (ch->tx.open) transaction_close(ch->tx.open);
     channel_publishing_close(ch);
     ch->question.kind = QUESTION_NONE; /* its buffers stay: the method in hand may be read from them */
 }
@@ -81,6 +80,7 @@ void channel_free(struct channel *ch)
     counts_keep(&s->closed->counts, &ch->counts);
     counts_close(&ch->counts);
     buf_close(&ch->last_queue);
+    mem_free(ch->tx.open);
     mem_free(ch);
 }
 
@@ -248,7 +248,7 @@ static void access_request(struct channel *ch)
 
 static void confirm_select(struct channel *ch, bool no_wait)
 {
-    if (ch->tx.selected) {
+    if (ch->tx.open) {
         channel_fail(ch, AMQP_PRECONDITION_FAILED, "cannot switch from tx to confirm mode");
         return;
     }

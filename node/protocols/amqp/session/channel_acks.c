@@ -28,7 +28,7 @@ void channel_acks_settle(struct channel *ch, uint64_t tag, bool multiple, uint8_
     }
     UNACKED_FOR(u, e, multiple ? 0 : tag, last) {
         unacked_take(u, e);
-        if (ch->tx.selected) channel_tx_settle(ch, e, outcome);
+        if (ch->tx.open) channel_tx_settle(ch, e, outcome);
         else channel_acks_apply(ch, e, outcome);
     }
     if (channel_tx_fits(ch)) channel_held_show(ch);
@@ -42,7 +42,7 @@ void channel_acks_park(struct channel *ch, const struct amqp_basic_park *park)
         channel_fail(ch, AMQP_COMMAND_INVALID, "unimplemented method");
         return;
     }
-    if (!e || !e->group || ch->tx.selected) {
+    if (!e || !e->group || ch->tx.open) {
         channel_fail(ch, AMQP_PRECONDITION_FAILED, "cannot park the delivery with the tag %llu",
                      (unsigned long long)park->delivery_tag);
         return;

@@ -209,7 +209,7 @@ static void publish(struct channel *ch, const struct amqp_properties_brief *brie
                                           ch->reply_consumer ? buf_slice(&ch->reply_queue) : (struct slice){0},
                                       .space = p->large,
                                       .mandatory = p->mandatory,
-                                      .transactional = ch->tx.selected};
+                                      .transactional = ch->tx.open != NULL};
     struct publish_plan plan;
     struct refusal refusal;
     enum rule_result result = publish_prepare(&ch->publisher, &request, ch->session->conn.now_ms, &plan, &refusal);
@@ -219,7 +219,7 @@ static void publish(struct channel *ch, const struct amqp_properties_brief *brie
         return;
     }
     if (ch->session->is_foreign_shovel) plan.marks.producer.size = 0; /* It cannot keep sequences in order. */
-    if (ch->tx.selected) channel_tx_publish(ch, &plan.message);
+    if (ch->tx.open) channel_tx_publish(ch, &plan.message);
     else channel_publish_send(ch, &plan.message);
     publish_plan_close(&plan);
 }

@@ -41,9 +41,9 @@ struct publishing {
 /* --- channel_tx.c: what waits for tx.commit --- */
 
 struct tx {
-    bool selected, is_too_large;
+    bool is_too_large;
     size_t bytes;
-    struct transaction open; /* It holds struct outgoing_copy and struct unacked_entry. */
+    struct transaction *open; /* NULL until tx.select. It holds struct outgoing_copy and struct unacked_entry. */
 };
 
 /* --- channel_consumers.c, channel_question.c --- */
@@ -110,6 +110,8 @@ struct channel {
     bool dirty;        /* in session->dirty */
     uint16_t prefetch; /* of new consumers */
     uint16_t global_prefetch;
+    uint16_t declares_ahead; /* channel_queue.c */
+    uint32_t next_consumer;
     struct session_stats stats;
     bool limited;     /* basic.qos global is in force */
     uint32_t counted; /* unacked messages of consumers */
@@ -117,7 +119,6 @@ struct channel {
     struct counts counts;
     struct list dirty_link;
     uint64_t next_delivery_tag;
-    uint32_t next_consumer;
     struct map_u64 consumers;     /* by id */
     struct map_str consumer_tags; /* the same, by tag */
     struct consumer *last_consumer;
@@ -127,7 +128,6 @@ struct channel {
     struct tx tx;
     struct publishing publishing;
     struct question question;
-    uint16_t declares_ahead; /* channel_queue.c */
     struct buf last_queue;   /* the last one declared, for empty names */
     uint32_t log_consumers;
     struct list log_places;  /* of those with a name */

@@ -2,6 +2,7 @@
  * arrives. A failed commit closes the channel, which requeues its deliveries. */
 #include <stdlib.h>
 
+#include "base/mem.h"
 #include "node/protocols/amqp/session/channel_internal.h"
 #include "node/protocols/common/transaction_quota.h"
 #include "router/vhost_quota.h"
@@ -13,14 +14,17 @@ void channel_tx_select(struct channel *ch)
         channel_fail(ch, AMQP_PRECONDITION_FAILED, "cannot switch from confirm to tx mode");
         return;
     }
-    ch->tx.selected = true;
+    if (!ch->tx.open) {
+        ch->tx.open = mem_alloc(sizeof *ch->tx.open);
+        transaction_init(ch->tx.open, &ch->publisher, &ch->tx.bytes);
+    }
     channel_send_empty(ch, AMQP_TX_SELECT_OK);
 }
 
 bool channel_tx_fits(struct channel *ch)
 {
     if (!ch->tx.is_too_large) return true;
-    if (ch->tx.open.lacks_memory) channel_fail(ch, AMQP_PRECONDITION_FAILED, TRANSACTION_NO_MEMORY);
+    if (ch->tx.open->lacks_memory) channel_fail(ch, AMQP_PRECONDITION_FAILED, TRANSACTION_NO_MEMORY);
     else
         channel_fail(ch, AMQP_PRECONDITION_FAILED,
                      "transaction too large: at most %d bytes can be published before tx.commit",
@@ -30,11 +34,11 @@ bool channel_tx_fits(struct channel *ch)
 
 void channel_tx_publish(struct channel *ch, const struct outgoing *m)
 {
-    struct outgoing_copy *copy = transaction_add_message(&ch->tx.open, publish_copy(m, NULL));
+    struct outgoing_copy *copy = transaction_add_message(ch->tx.open, publish_copy(m, NULL));
     ch->tx.is_too_large = !copy;
     if (!channel_tx_fits(ch)) return;
     publish_copy(m, copy);
-    transaction_count_message(&ch->tx.open, m);
+    transaction_count_message(ch->tx.open, m);
 }
 
 static bool removes(uint8_t outcome)
@@ -45,7 +49,7 @@ static bool removes(uint8_t outcome)
 static void fail_if_timed_out(struct channel *ch, const struct unacked_entry *held)
 {
     if (held->timed_out && removes(held->outcome))
-        transaction_fail(&ch->tx.open, "a delivery exceeded the consumer timeout");
+        transaction_fail(ch->tx.open, "a delivery exceeded the consumer timeout");
 }
 
 void channel_tx_settle(struct channel *ch, const struct unacked_entry *e, uint8_t outcome)
@@ -53,16 +57,17 @@ void channel_tx_settle(struct channel *ch, const struct unacked_entry *e, uint8_
     struct unacked_entry held = *e;
     held.outcome = outcome;
     ch->tx.is_too_large |=
-        !transaction_add_settlement(&ch->tx.open, slice_of(&held, sizeof held), removes(outcome), e->consumer);
+        !transaction_add_settlement(ch->tx.open, slice_of(&held, sizeof held), removes(outcome), e->consumer);
     fail_if_timed_out(ch, &held);
 }
 
 void channel_tx_consumer_timed_out(struct channel *ch, uint32_t consumer)
 {
-    struct unacked_entry *held = (void *)ch->tx.open.settlements.data;
-    for (size_t i = 0; i < ch->tx.open.settlement_count; i++) held[i].timed_out |= held[i].consumer == consumer;
     UNACKED_FOR(&ch->deliveries.unacked, e, 0, UINT64_MAX) e->timed_out |= e->consumer == consumer;
-    transaction_consumer_timed_out(&ch->tx.open, consumer);
+    if (!ch->tx.open) return;
+    struct unacked_entry *held = (void *)ch->tx.open->settlements.data;
+    for (size_t i = 0; i < ch->tx.open->settlement_count; i++) held[i].timed_out |= held[i].consumer == consumer;
+    transaction_consumer_timed_out(ch->tx.open, consumer);
 }
 
 static void mark_get(struct unacked_entry *e, uint32_t group, uint64_t last_dseq)
@@ -72,23 +77,24 @@ static void mark_get(struct unacked_entry *e, uint32_t group, uint64_t last_dseq
 
 void channel_tx_gets_timed_out(struct channel *ch, uint32_t group, uint64_t last_dseq)
 {
-    struct unacked_entry *held = (void *)ch->tx.open.settlements.data;
-    for (size_t i = 0; i < ch->tx.open.settlement_count; i++) {
+    UNACKED_FOR(&ch->deliveries.unacked, e, 0, UINT64_MAX) mark_get(e, group, last_dseq);
+    if (!ch->tx.open) return;
+    struct unacked_entry *held = (void *)ch->tx.open->settlements.data;
+    for (size_t i = 0; i < ch->tx.open->settlement_count; i++) {
         mark_get(&held[i], group, last_dseq);
         fail_if_timed_out(ch, &held[i]);
     }
-    UNACKED_FOR(&ch->deliveries.unacked, e, 0, UINT64_MAX) mark_get(e, group, last_dseq);
 }
 
 static bool is_selected(struct channel *ch)
 {
-    if (!ch->tx.selected) channel_fail(ch, AMQP_PRECONDITION_FAILED, "channel is not transactional");
-    return ch->tx.selected;
+    if (!ch->tx.open) channel_fail(ch, AMQP_PRECONDITION_FAILED, "channel is not transactional");
+    return ch->tx.open != NULL;
 }
 
 void channel_tx_rollback(struct channel *ch)
 {
-    struct transaction *t = &ch->tx.open;
+    struct transaction *t = ch->tx.open;
     if (!is_selected(ch)) return;
     unacked_restore(&ch->deliveries.unacked, (void *)t->settlements.data, t->settlement_count);
     transaction_close(t);
@@ -98,7 +104,7 @@ void channel_tx_rollback(struct channel *ch)
 bool channel_tx_may_commit(struct channel *ch)
 {
     const char *alarm = ch->session->conn.alarm;
-    if (!ch->tx.selected || transaction_admit_commit(&ch->tx.open, alarm)) return true;
+    if (!ch->tx.open || transaction_admit_commit(ch->tx.open, alarm)) return true;
     if (vhost_quota_is_far_above(alarm)) session_blocked(ch->session);
     return false;
 }
@@ -131,17 +137,17 @@ static void settle(struct channel *ch, struct unacked_entry *held, size_t count)
 {
     sort_settlements(held, count);
     log_places_store(ch); /* A reader's starting offset is no part of the transaction. */
-    transaction_hold_settlements(&ch->tx.open, &ch->deliveries, true);
+    transaction_hold_settlements(ch->tx.open, &ch->deliveries, true);
     for (size_t i = 0; i < count; i++) channel_acks_apply(ch, &held[i], held[i].outcome);
     deliveries_flush(&ch->deliveries);
     log_places_store(ch);
-    transaction_hold_settlements(&ch->tx.open, &ch->deliveries, false);
+    transaction_hold_settlements(ch->tx.open, &ch->deliveries, false);
 }
 
 void channel_tx_continue(struct channel *ch)
 {
     struct amqp_session *s = ch->session;
-    struct transaction *t = &ch->tx.open;
+    struct transaction *t = ch->tx.open;
     enum transaction_step step;
     if (ch->question.kind != QUESTION_TX_COMMIT) return;
     while ((step = transaction_commit(t, s->conn.now_ms)) < TRANSACTION_WAIT) {

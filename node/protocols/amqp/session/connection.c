@@ -156,7 +156,7 @@ static bool close_awaits_commit(const struct amqp_session *s, const struct amqp_
     const struct channel *ch;
     if (amqp_method_decode(f->payload, &m) || amqp_method_number(&m) != AMQP_CONNECTION_CLOSE) return false;
     for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
-        if (ch->state == CHANNEL_OPEN && ch->question.kind == QUESTION_TX_COMMIT && ch->tx.open.first_tag) return true;
+        if (ch->state == CHANNEL_OPEN && ch->question.kind == QUESTION_TX_COMMIT && ch->tx.open->first_tag) return true;
     return false;
 }
 

@@ -32,7 +32,7 @@ bool amqp_session_next_channel(const struct session *session, uint64_t *cursor, 
         .unconfirmed = ch->publisher.confirms.enabled ? confirms_outstanding(&ch->publisher.confirms) : 0,
         .stats = ch->stats,
     };
-    if (ch->tx.selected) transaction_describe(&ch->tx.open, info);
+    if (ch->tx.open) transaction_describe(ch->tx.open, info);
     return true;
 }
 
