@@ -30,6 +30,7 @@
 #include "node/http/stats/memory_survey.h"
 #include "node/http/stats/peer_history.h"
 #include "node/http/stats/stream_reads.h"
+#include "node/http/stats/vhost_publishes.h"
 #include "node/runtime/recovery/survey.h"
 
 /* The next line of the question. */
@@ -41,23 +42,36 @@ static struct slice next_line(struct slice *rest)
     return line;
 }
 
+/* The lists that take a scope. */
+static const struct {
+    const char *word;
+    stat_source *here;
+} sources[] = {
+    {"connections", connections_here},
+    {"channels", channels_here},
+    {"consumers", consumers_here},
+    {"stream readers", stream_readers_here},
+    {"stream publishers", stream_publishers_here},
+    {EXCHANGE_STATS_QUESTION, exchange_stats_here},
+    {STREAM_READS_QUESTION, stream_reads_here},
+    {VHOST_PUBLISHES_QUESTION, vhost_publishes_here},
+    {FLOWS_QUESTION, flows_here},
+};
+
 bool question_list(struct http *h, struct slice question, struct sink sink)
 {
     struct slice rest = question, word = next_line(&rest);
     struct view view = view_of_line(next_line(&rest));
-    if (slice_is(word, "connections")) connections_here(h, &view, rest, sink);
-    else if (slice_is(word, "channels")) channels_here(h, &view, sink);
-    else if (slice_is(word, "consumers")) consumers_here(h, sink);
-    else if (slice_is(word, "queues")) queues_here(h, &view, rest, sink);
+    for (size_t i = 0; i < sizeof sources / sizeof *sources; i++) {
+        if (!slice_is(word, sources[i].word)) continue;
+        stat_rows_reply(h, sources[i].here, &view, rest, sink);
+        return true;
+    }
+    if (slice_is(word, "queues")) queues_here(h, &view, rest, sink);
     else if (slice_is(word, "half messages")) halves_here(h, sink);
     else if (slice_is(word, "links")) links_here(h, sink);
     else if (slice_is(word, "link cleanups")) link_cleanups_here(h, sink);
     else if (slice_is(word, "downstreams")) downstreams_here(h, sink);
-    else if (slice_is(word, "stream readers")) stream_readers_here(h, sink);
-    else if (slice_is(word, "stream publishers")) stream_publishers_here(h, sink);
-    else if (slice_is(word, EXCHANGE_STATS_QUESTION)) stat_rows_reply(h, exchange_stats_here, &view, rest, sink);
-    else if (slice_is(word, STREAM_READS_QUESTION)) stat_rows_reply(h, stream_reads_here, &view, rest, sink);
-    else if (slice_is(word, FLOWS_QUESTION)) stat_rows_reply(h, flows_here, &view, rest, sink);
     else return false;
     return true;
 }

@@ -5,6 +5,7 @@ import json
 import pathlib
 import sys
 import time
+import urllib.parse
 from typing import Any
 
 sys.path += [str(pathlib.Path(__file__).resolve().parents[2] / folder) for folder in ("ha/lib", "tests/system")]
@@ -317,9 +318,10 @@ class Topics(Kind):
 
 
 class Clients(Kind):
-    """Each connection consumes from a queue of its own. A change sets the permissions of a user who has no connection."""
+    """Each connection consumes from a queue of its own. A change sets the permissions of a user who has no connection.
+    Reading follows the management page from the queue to its bindings, its consumer's channel and that connection."""
 
-    usual, listing, tool_listing = 200, "/api/connections", "list_connections"
+    usual, path, listing, tool_listing = 200, "/api/queues/%2F/{}", "/api/connections", "list_connections"
 
     def __init__(self, node: Any, ports: dict[str, int]) -> None:
         super().__init__(node, ports)
@@ -339,6 +341,14 @@ class Clients(Kind):
 
     def change(self, name: str) -> None:
         self.api("PUT", "/api/permissions/%2F/other", {**EVERYTHING, "write": f"^{name}"})
+
+    def show(self, name: str) -> None:
+        queue = self.path.format(name)
+        details = json.loads(self.api("GET", queue))["consumer_details"][0]["channel_details"]
+        channel, connection = (urllib.parse.quote(details[member]) for member in ("name", "connection_name"))
+        for path in f"{queue}/bindings", f"/api/channels/{channel}", f"/api/connections/{connection}", \
+                f"/api/connections/{connection}/channels":
+            self.api("GET", path)
 
     def delete(self, name: str) -> None:
         self.connections.pop(name).close()
@@ -362,6 +372,35 @@ class AmqpClients(Clients):
         return connection
 
 
+class Publishers(Clients):
+    """Each connection has published to an exchange of its own, which is what is read."""
+
+    title, path = "AMQP 0-9-1 publishers", "/api/exchanges/%2F/{}"
+    show = Kind.show
+
+    def connect(self, name: str) -> Any:
+        connection = amqp.Connection(self.node.host, self.node.amqp_port, heartbeat=0)
+        connection.open_channel(1)
+        connection.call(1, "exchange.declare", exchange=name, type="direct")
+        connection.publish(1, name, "", b"")
+        connection.call(1, "basic.qos", prefetch_count=0)
+        return connection
+
+
+class Readers(Clients):
+    """The queue is a stream, and remains."""
+
+    title, usual = "Readers of streams", 100
+
+    def connect(self, name: str) -> Any:
+        connection = amqp.Connection(self.node.host, self.node.amqp_port, heartbeat=0)
+        connection.open_channel(1)
+        connection.call(1, "queue.declare", queue=name, durable=True, arguments=Streams.arguments)
+        connection.call(1, "basic.qos", prefetch_count=10)
+        connection.call(1, "basic.consume", queue=name)
+        return connection
+
+
 class Amqp10Clients(Clients):
     """The queue is durable, and remains."""
 
@@ -376,6 +415,7 @@ class MqttClients(Clients):
     """The session ends with the connection."""
 
     title, tool_listing = "MQTT subscribers", "list_mqtt_connections"
+    path = "/api/queues/%2F/mqtt-subscription-{}qos1"
 
     def connect(self, name: str) -> Any:
         connection = mqtt_client.Connection(self.node.host, self.ports["mqtt"])
@@ -392,11 +432,11 @@ class StompClients(Clients):
     def connect(self, name: str) -> Any:
         connection = stomp_client.Connection(self.node.host, self.ports["stomp"])
         connection.log_in()
-        connection.call("SUBSCRIBE", {"id": "0", "destination": f"/topic/{name}"})
+        connection.call("SUBSCRIBE", {"id": "0", "destination": f"/topic/{name}", "x-queue-name": name})
         return connection
 
 
 KINDS: dict[str, type[Kind]] = {
     "queues": Queues, "streams": Streams, "exchanges": Exchanges, "bindings": Bindings, "policies": Policies, "users": Users,
-    "tenants": Tenants, "limits": Limits, "shovels": Shovels, "topics": Topics, "amqp": AmqpClients, "amqp10": Amqp10Clients,
-    "mqtt": MqttClients, "stomp": StompClients}
+    "tenants": Tenants, "limits": Limits, "shovels": Shovels, "topics": Topics, "amqp": AmqpClients, "publishers": Publishers,
+    "readers": Readers, "amqp10": Amqp10Clients, "mqtt": MqttClients, "stomp": StompClients}

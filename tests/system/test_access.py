@@ -393,7 +393,7 @@ def test_another_tenant(tmp_path: pathlib.Path) -> None:
 
 
 def test_overview_of_a_tenant(node: Node) -> None:
-    """A tenant's overview has the members that RabbitMQ's tools expect, and no zero for what it does not count"""
+    """A tenant's overview has the members that RabbitMQ's tools expect, and counts its confirms"""
     add_users(Api(node))
     with kit.connected(node, user="manager", password="manager", vhost="shop") as own:
         kit.declare(own, "team.queue")
@@ -402,7 +402,7 @@ def test_overview_of_a_tenant(node: Node) -> None:
     kit.wait_for("the publish is counted", lambda: api.get("/overview")["message_stats"].get("publish") == 1)
     overview = api.get("/overview")
     assert overview["churn_rates"] == {}
-    assert not {"confirm", "drop_unroutable", "return_unroutable"} & set(overview["message_stats"])
+    assert [overview["message_stats"][counter] for counter in ("confirm", "drop_unroutable", "return_unroutable")] == [1, 0, 0]
 
 
 def test_leaderless_queues_of_another_tenant() -> None:

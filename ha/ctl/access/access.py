@@ -59,7 +59,7 @@ def set_permissions_globally(call):
     user, configure, write, read = call.words
     if not call.has_user(user):
         raise no_such_user(user)
-    for vhost in call.api.get("/api/vhosts"):
+    for vhost in call.api.get("/api/vhosts?disable_stats=true"):
         call.api.put(path_of("permissions", vhost["name"], user),
                      {"configure": configure, "write": write, "read": read})
 

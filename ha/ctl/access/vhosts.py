@@ -65,7 +65,7 @@ def delete_vhost(call):
          details=[("<column>", "must be one of " + ", ".join(sorted(COLUMNS)))],
          examples=[("list_vhosts name tags default_queue_type", "show the name, tags and default queue type of each virtual host")])
 def list_vhosts(call):
-    return Rows(check_columns(call, COLUMNS) or ("name",), [row_of(vhost) for vhost in call.api.get("/api/vhosts")])
+    return Rows(check_columns(call, COLUMNS) or ("name",), [row_of(vhost) for vhost in call.api.get("/api/vhosts?disable_stats=true")])
 
 
 def row_of(vhost):
@@ -128,7 +128,7 @@ def restart_vhost(call):
          SECTION,
          banner=lambda call: "Will try to initiate virtual host reconciliation on all reachable cluster nodes...")
 def reconcile_vhosts(call):
-    call.api.get("/api/vhosts")     # a virtual host is a part of the replicated topology: there is nothing to reconcile
+    call.api.get("/api/vhosts?disable_stats=true")     # a virtual host is a part of the replicated topology: there is nothing to reconcile
 
 
 def protection(name, words, switch):

@@ -31,7 +31,7 @@ def node_of(call, name=None):
 def vhosts_if_known(api: Api) -> list[dict[str, typing.Any]] | None:
     """Returns None while a restarted node has not caught up. Commands that help to find out why must still work then."""
     try:
-        return api.get("/api/vhosts")
+        return api.get("/api/vhosts?disable_stats=true")
     except Refused as refused:
         if refused.status != 503:
             raise

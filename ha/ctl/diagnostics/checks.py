@@ -295,7 +295,7 @@ def metadata_store(name, with_data):
         if not good:
             raise Failure(f"Metadata store on node {call.node_or_url()} reports to not have finished initialization: "
                           f"{why}", bare=True)
-        if with_data and not call.api.get("/api/vhosts"):
+        if with_data and not call.api.get("/api/vhosts?disable_stats=true"):
             raise Failure(f"Metadata store on node {call.node} has no data", bare=True)
         return Message(f"Metadata store on node {call.node} has completed its initialization", "message")
     return run

@@ -14,20 +14,13 @@
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/ends.h"
-#include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
+#include "node/http/stats/client_walk.h"
 #include "node/http/stats/flows.h"
 #include "node/http/stats/stats.h"
 #include "node/queue/machine/single_active.h"
 #include "router/policy.h"
 #include "router/vhost_defaults.h"
-
-struct walk {
-    uint64_t connection, channel; /* cursors: a slice may end between two channels of a connection */
-    uint64_t resumed;             /* the connection that `channel` belongs to */
-    bool more, consumers;
-    json_t *array;
-};
 
 static json_t *channel_json(struct shard *s, const struct shard_connection_info *c,
                             const struct session_channel_info *i)
@@ -105,43 +98,50 @@ static json_t *consumer_json(struct shard *s, const struct shard_connection_info
     return o;
 }
 
-static size_t add_consumers(struct walk *w, struct shard *s, const struct shard_connection_info *c, uint16_t channel)
+static bool list_channels_with(struct client_rows *c, void (*add)(struct client_rows *c, const struct session_channel_info *channel))
+{
+    struct session_channel_info channel;
+    while (!client_rows_are_full(c)) {
+        if (!session_next_channel(c->connection.handle, &c->position, &channel)) return true;
+        if (c->channel < 0 || c->channel == channel.number) add(c, &channel);
+    }
+    return false;
+}
+
+static void add_channel(struct client_rows *c, const struct session_channel_info *channel)
+{
+    json_array_append_new(c->rows, channel_json(c->shard, &c->connection, channel));
+}
+
+static void add_consumers(struct client_rows *c, const struct session_channel_info *channel)
 {
     struct session_consumer_info info;
-    size_t count = 0;
-    for (size_t cursor = 0; session_next_consumer(c->handle, channel, &cursor, &info); count++) {
-        json_t *o = consumer_json(s, c, channel, &info);
-        if (o) json_array_append_new(w->array, o);
+    for (size_t cursor = 0; session_next_consumer(c->connection.handle, channel->number, &cursor, &info);) {
+        json_t *o = client_rows_want_queue(c, info.queue) ? consumer_json(c->shard, &c->connection, channel->number, &info) : NULL;
+        if (o) json_array_append_new(c->rows, o);
     }
-    return count;
 }
 
-static void walk_slice(struct shard *s, void *arg)
+static bool list_channels(struct client_rows *c)
 {
-    struct walk *w = arg;
-    struct shard_connection_info c;
-    struct session_channel_info channel;
-    size_t made = 0;
-    for (;;) {
-        uint64_t before = w->connection;
-        if (!shard_next_connection(s, &w->connection, &c)) break;
-        if (w->connection != w->resumed) w->channel = 0; /* The previous one is done, or has closed. */
-        w->resumed = w->connection;
-        while (made < HTTP_SLICE / 4 && session_next_channel(c.handle, &w->channel, &channel)) {
-            made += w->consumers ? add_consumers(w, s, &c, channel.number) : 1;
-            if (!w->consumers) json_array_append_new(w->array, channel_json(s, &c, &channel));
-        }
-        if (made >= HTTP_SLICE / 4) {
-            w->connection = before; /* the same connection again, from this channel on */
-            w->more = true;
-            return;
-        }
-    }
-    w->more = false;
+    return list_channels_with(c, add_channel);
 }
 
-static void put_rates(struct http *h, const struct view *v, json_t *channels)
+static bool list_consumers(struct client_rows *c)
 {
+    return list_channels_with(c, add_consumers);
+}
+
+struct rating {
+    const struct stat_query *query;
+    struct sink next;
+};
+
+static void add_with_rates(void *self, json_t *channels)
+{
+    const struct rating *rating = self;
+    struct http *h = rating->query->http;
+    const struct view *v = rating->query->view;
     for (size_t i = 0; i < json_array_size(channels); i++) {
         char key[200];
         json_t *o = json_array_get(channels, i);
@@ -150,30 +150,21 @@ static void put_rates(struct http *h, const struct view *v, json_t *channels)
         sampler_put_idle(h->sampler, key, o);
         erlang_fields_put_process(o, v);
     }
+    rating->next.add(rating->next.self, channels);
 }
 
-static void walk(struct http *h, const struct view *v, bool consumers, struct sink sink)
+void channels_here(const struct stat_query *query, struct sink sink)
 {
-    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
-        for (struct walk w = {.more = true, .consumers = consumers}; w.more;) {
-            w.array = json_array();
-            shard_call_any(node_shard(h->params.node, i), walk_slice, &w);
-            if (!consumers) put_rates(h, v, w.array);
-            sink.add(sink.self, w.array);
-        }
-    }
+    client_walk_list(query, list_channels, (struct sink){add_with_rates, &(struct rating){query, sink}});
 }
 
-void channels_here(struct http *h, const struct view *v, struct sink sink)
+void consumers_here(const struct stat_query *query, struct sink sink)
 {
-    walk(h, v, false, sink);
-}
-
-void consumers_here(struct http *h, struct sink sink)
-{
-    walk(h, NULL, true, sink);
-    stream_consumers_here(h, sink);
-    kafka_consumers_here(h, sink);
+    client_walk_list(query, list_consumers, sink);
+    /* The clients of the other two protocols have no channels, and read only streams, whose scopes have no IDs. */
+    if (slice_is(query->scope.kind, FLOW_CHANNEL) || query->scope.ids.data) return;
+    stream_consumers_here(query, sink);
+    kafka_consumers_here(query, sink);
 }
 
 /* --- single active consumers: which one it is, the queue's replica here knows --- */
@@ -223,62 +214,63 @@ static void complete_consumers(void *self, json_t *all)
     search->sink.add(search->sink.self, all);
 }
 
-static void each_consumer(struct request *r, const char *object, const char *member, struct slice text,
-                          struct sink sink)
+static void each_consumer(struct request *r, struct stat_scope scope, struct sink sink)
 {
     struct lag_search lags = {r, sink};
     struct consumer_search search = {r, lag_sink(&lags)};
-    struct selection wanted = {object, member, text, .next = {complete_consumers, &search}};
-    consumers_here(r->http, selection_sink(&wanted));
-    peers_each(r, "consumers", (struct slice){0}, selection_sink(&wanted));
+    struct selection in_vhost = {"queue", "vhost", scope.vhost, .next = {complete_consumers, &search}};
+    struct selection named = {slice_is(scope.kind, FLOW_QUEUE) ? "queue" : "channel_details", "name", scope.name,
+                              .next = selection_sink(&in_vhost)};
+    stat_rows_each(r, consumers_here, "consumers", scope, selection_sink(&named));
     lag_search_finish(&lags);
 }
 
 /* --- paths --- */
 
-static void each_channel(struct request *r, const char *object, const char *member, struct slice text, struct sink sink)
+static void each_channel(struct request *r, struct stat_scope scope, struct sink sink)
 {
-    struct selection seen = {object, member, text, r, sink};
-    channels_here(r->http, &r->view, selection_sink(&seen));
-    peers_each(r, "channels", (struct slice){0}, selection_sink(&seen));
+    struct selection seen = {NULL, "vhost", scope.vhost, r, sink};
+    struct selection named = {slice_is(scope.kind, SCOPE_CONNECTION) ? "connection_details" : NULL, "name", scope.name,
+                              .next = selection_sink(&seen)};
+    stat_rows_each(r, channels_here, "channels", scope, selection_sink(&named));
 }
 
-static void answer_list(struct request *r, const char *object, const char *member, struct slice text, struct answer *a)
+static void answer_list(struct request *r, struct stat_scope scope, struct answer *a)
 {
     struct listing listing;
     if (!listing_open(&listing, r, a)) return;
     listing_begin(&listing, "name");
-    each_channel(r, object, member, text, listing_named_sink(&listing));
+    each_channel(r, scope, listing_named_sink(&listing));
     listing_finish(&listing, listing.count, listing.total, a);
 }
 
 void api_channels_list(struct request *r, struct answer *a)
 {
-    answer_list(r, NULL, NULL, (struct slice){0}, a);
+    answer_list(r, (struct stat_scope){0}, a);
 }
 
 void api_channels_of_vhost(struct request *r, struct answer *a)
 {
-    if (vhost_answer(r, r->captures[0], a)) answer_list(r, NULL, "vhost", r->captures[0], a);
+    if (vhost_answer(r, r->captures[0], a)) answer_list(r, (struct stat_scope){.vhost = r->captures[0]}, a);
 }
 
 void api_channels_of_connection(struct request *r, struct answer *a)
 {
-    answer_list(r, "connection_details", "name", r->captures[0], a);
+    answer_list(r, (struct stat_scope){slice_str(SCOPE_CONNECTION), .name = r->captures[0]}, a);
 }
 
 void api_channel_get(struct request *r, struct answer *a)
 {
     json_t *found = json_array();
-    each_channel(r, NULL, "name", r->captures[0], sink_of_array(found));
+    struct stat_scope scope = {slice_str(FLOW_CHANNEL), .name = r->captures[0]};
+    each_channel(r, scope, sink_of_array(found));
     json_t *one = json_array_get(found, 0);
     if (!one) {
         answer_not_found(a);
     } else {
         struct nested_list lists[] = {{r, "consumer_details"}, {r, "publishes"}, {r, "deliveries"}};
-        each_consumer(r, "channel_details", "name", r->captures[0], nested_list_sink(&lists[0]));
-        flows_everywhere(r, (struct stat_scope){.kind = slice_str(FLOW_CHANNEL), .name = r->captures[0]},
-                         (struct nested_list *[]){&lists[1], &lists[2]});
+        each_consumer(r, scope, nested_list_sink(&lists[0]));
+        flows_everywhere(r, scope, (struct nested_list *[]){&lists[1], &lists[2]});
         nested_lists_answer(r, one, lists, sizeof lists / sizeof *lists, a);
     }
     json_decref(found);
@@ -286,8 +278,9 @@ void api_channel_get(struct request *r, struct answer *a)
 
 void consumers_of_queue(struct request *r, struct slice vhost, struct slice name, struct sink sink)
 {
-    struct selection in_vhost = {"queue", "vhost", vhost, .next = sink};
-    each_consumer(r, "queue", "name", name, selection_sink(&in_vhost));
+    struct buf ids = {0};
+    each_consumer(r, client_walk_scope_of_consumers(r->http, vhost, name, &ids), sink);
+    buf_close(&ids);
 }
 
 static void add_seen_consumers(void *self, json_t *batch)
@@ -307,6 +300,6 @@ void api_consumers_list(struct request *r, struct answer *a)
     struct listing listing;
     if ((vhost.data && !vhost_answer(r, vhost, a)) || !listing_open(&listing, r, a)) return;
     listing_begin(&listing, "channel_details.name,consumer_tag");
-    each_consumer(r, "queue", "vhost", vhost, (struct sink){add_seen_consumers, &listing});
+    each_consumer(r, (struct stat_scope){.vhost = vhost}, (struct sink){add_seen_consumers, &listing});
     listing_finish(&listing, listing.count, listing.total, a);
 }

@@ -13,9 +13,9 @@
 #include "node/http/state/ends.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
+#include "node/http/stats/client_walk.h"
 #include "node/http/stats/stats.h"
 #include "node/protocols/amqp10/session/connection.h"
-#include "node/runtime/shard/connection_lookup.h"
 
 json_t *json_string_or_null(const char *text)
 {
@@ -74,21 +74,10 @@ static json_t *connection_json(struct shard *s, const struct shard_connection_in
     return o;
 }
 
-struct walk {
-    struct slice name; /* empty: all */
-    uint64_t cursor;
-    bool more;
-    json_t *batch;
-};
-
-static void list_slice(struct shard *s, void *arg)
+static bool list_connection(struct client_rows *c)
 {
-    struct walk *w = arg;
-    struct shard_connection_info info;
-    w->more = false;
-    if (w->name.size && shard_find_connection(s, w->name, &info)) json_array_append_new(w->batch, connection_json(s, &info));
-    for (unsigned i = 0; !w->name.size && i < HTTP_SLICE / 4 && (w->more = shard_next_connection(s, &w->cursor, &info)); i++)
-        json_array_append_new(w->batch, connection_json(s, &info));
+    json_array_append_new(c->rows, connection_json(c->shard, &c->connection));
+    return true;
 }
 
 static void put_rates(struct http *h, const struct view *v, json_t *o)
@@ -99,33 +88,40 @@ static void put_rates(struct http *h, const struct view *v, json_t *o)
     erlang_fields_put_process(o, v);
 }
 
-void connections_here(struct http *h, const struct view *v, struct slice name, struct sink sink)
+struct rating {
+    const struct stat_query *query;
+    struct sink next;
+};
+
+static void add_with_rates(void *self, json_t *batch)
 {
-    for (uint16_t shard = 0; shard < node_settings(h->params.node)->shard_count; shard++) {
-        for (struct walk w = {.name = name, .more = true}; w.more;) {
-            w.batch = json_array();
-            shard_call_any(node_shard(h->params.node, shard), list_slice, &w);
-            for (size_t i = 0; i < json_array_size(w.batch); i++) put_rates(h, v, json_array_get(w.batch, i));
-            sink.add(sink.self, w.batch);
-        }
-    }
+    const struct rating *rating = self;
+    for (size_t i = 0; i < json_array_size(batch); i++) put_rates(rating->query->http, rating->query->view, json_array_get(batch, i));
+    rating->next.add(rating->next.self, batch);
+}
+
+void connections_here(const struct stat_query *query, struct sink sink)
+{
+    client_walk_list(query, list_connection, (struct sink){add_with_rates, &(struct rating){query, sink}});
 }
 
 void connections_each_seen(struct request *r, const char *member, struct slice text, struct sink sink)
 {
     struct selection seen = {NULL, member, text, r, sink};
-    connections_here(r->http, &r->view, (struct slice){0}, selection_sink(&seen));
-    peers_each(r, "connections", (struct slice){0}, selection_sink(&seen));
+    struct stat_scope scope = {0};
+    if (member && !strcmp(member, "user")) scope = (struct stat_scope){slice_str(SCOPE_USER), .name = text};
+    if (member && !strcmp(member, "vhost")) scope.vhost = text;
+    stat_rows_each(r, connections_here, "connections", scope, selection_sink(&seen));
 }
 
-/* A node of 1.2.0 ignores the name, and sends all its connections. */
 json_t *connection_find(struct request *r, struct slice name)
 {
     if (!name.size) return NULL;
     json_t *found = json_array();
     struct selection seen = {NULL, "name", name, r, sink_of_array(found)};
-    connections_here(r->http, &r->view, name, selection_sink(&seen));
-    if (!json_array_size(found)) peers_each(r, "connections", name, selection_sink(&seen));
+    struct stat_query query = {r->http, r, &r->view, {slice_str(SCOPE_CONNECTION), .name = name}};
+    connections_here(&query, selection_sink(&seen));
+    if (!json_array_size(found)) stat_rows_of_peers(r, "connections", query.scope, selection_sink(&seen));
     json_t *first = json_incref(json_array_get(found, 0));
     json_decref(found);
     return first;

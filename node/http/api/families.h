@@ -6,18 +6,17 @@
 #include "node/http/request/request.h"
 #include "node/http/request/sink.h"
 #include "node/http/request/view.h"
+#include "node/http/stats/stat_table.h"
 #include "router/registry.h"
 
 enum { LOG_LINES_DEFAULT = 50 };
 
 /* --- of this node --- */
 struct totals;
-/* Lists the connection of this name, or all if `name` is empty. */
-void connections_here(struct http *h, const struct view *v, struct slice name, struct sink sink);
+/* These list the clients that the scope selects (client_walk.h). */
+stat_source connections_here, channels_here, consumers_here;
 /* Returns a new array with the sessions of the AMQP 1.0 connection of this name, which is empty if it is not here. */
 json_t *sessions_here(struct http *h, struct slice connection);
-void channels_here(struct http *h, const struct view *v, struct sink sink);
-void consumers_here(struct http *h, struct sink sink);
 /* Lists the queues that this node leads. If `ids` has decimal queue IDs, it lists only those. */
 void queues_here(struct http *h, const struct view *v, struct slice ids, struct sink sink);
 /* Logs and records a change of this node. `format` makes the text after "audit ". */
@@ -107,7 +106,8 @@ json_t *cluster_name_json(struct http *h);
 /* Of all nodes that are in touch. */
 /* Returns the connection of this name if the caller may see it, or NULL. */
 json_t *connection_find(struct request *r, struct slice name);
-/* Passes the connections that the caller may see, and that have this text in `member`, to `sink`. */
+/* Passes the connections that the caller may see, and that have this text in `member`, to `sink`. An index finds those of a
+ * "user" or a "vhost". */
 void connections_each_seen(struct request *r, const char *member, struct slice text, struct sink sink);
 /* Passes the vhosts that the caller sees, with their statistics, to `sink`. */
 void vhosts_each_seen(struct request *r, struct sink sink);

@@ -8,6 +8,7 @@
 #include "node/http/api/selection.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
+#include "node/http/stats/client_walk.h"
 #include "node/queue/machine/holders.h"
 #include "replication/group/group.h"
 
@@ -136,8 +137,10 @@ void holders_put(struct request *r, json_t *queue)
     if (json_array_size(holders)) {
         struct naming naming = {holders, queue};
         struct selection of_queue = {"queue", "name", r->captures[1], .next = {add_channels, &naming}};
-        consumers_here(r->http, selection_sink(&of_queue));
-        peers_each(r, "consumers", (struct slice){0}, selection_sink(&of_queue));
+        struct buf ids = {0};
+        struct stat_scope scope = client_walk_scope_of_consumers(r->http, r->captures[0], r->captures[1], &ids);
+        stat_rows_each(r, consumers_here, "consumers", scope, selection_sink(&of_queue));
+        buf_close(&ids);
     }
     for (size_t i = 0; i < json_array_size(holders); i++) {
         json_object_del(json_array_get(holders, i), "port_id");

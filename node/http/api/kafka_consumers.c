@@ -10,6 +10,7 @@
 enum copied { COPIED_CONNECTION, COPIED_STREAM };
 
 struct fetcher_copy {
+    const struct stat_scope *scope;
     const struct topology *topology; /* These two are valid only during a call on a shard. */
     const struct session *session;
     struct buf bytes;
@@ -19,7 +20,7 @@ static void copy_stream(void *arg, const struct session *session, uint64_t id, u
 {
     struct fetcher_copy *copy = arg;
     const struct queue_record *stream = topology_queue_by_id(copy->topology, id);
-    if (!stream) return;
+    if (!stream || !stat_scope_selects(copy->scope->vhost, stream->vhost) || !stat_scope_selects(copy->scope->name, stream->name)) return;
     if (session != copy->session) {
         struct session_info info;
         session_info(copy->session = session, &info);
@@ -68,9 +69,10 @@ static json_t *read_stream(struct reader *r, const json_t *connection)
     return row;
 }
 
-void kafka_consumers_here(struct http *h, struct sink sink)
+void kafka_consumers_here(const struct stat_query *query, struct sink sink)
 {
-    struct fetcher_copy copy = {0};
+    struct http *h = query->http;
+    struct fetcher_copy copy = {&query->scope};
     json_t *connection = NULL, *rows = json_array();
     each_shard(h, copy_shard, &copy);
     for (struct reader r = reader_of(buf_slice(&copy.bytes)); r.at && reader_left(&r);) {

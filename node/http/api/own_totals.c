@@ -3,7 +3,6 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/state/caller.h"
-#include "node/http/state/peers.h"
 #include "node/http/state/queue_facts.h"
 #include "node/http/stats/stats.h"
 
@@ -50,8 +49,7 @@ static json_t *object_totals(struct own_totals *t)
     struct request *r = t->request;
     json_t *o = json_object();
     connections_each_seen(r, NULL, (struct slice){0}, (struct sink){add_connections, t});
-    consumers_here(r->http, (struct sink){add_consumers, t});
-    peers_each(r, "consumers", (struct slice){0}, (struct sink){add_consumers, t});
+    stat_rows_each(r, consumers_here, "consumers", (struct stat_scope){0}, (struct sink){add_consumers, t});
     queue_list_each(r->http, (struct slice){0}, NULL, add_queues, t);
     json_put(o, "channels", json_number(t->channels));
     json_put(o, "connections", json_number(t->connections));
@@ -75,15 +73,10 @@ static json_t *queue_totals(const json_t *sums)
     return o;
 }
 
-/* A vhost's counters come from its queues, which know nothing of these. A zero would tell an alert that all is well. */
 static json_t *message_stats(const json_t *sums)
 {
-    static const char *const uncounted[] = {
-        "confirm", "confirm_details", "drop_unroutable", "drop_unroutable_details", "return_unroutable", "return_unroutable_details",
-    };
     json_t *o = json_object();
     json_object_update(o, json_object_get(sums, "message_stats"));
-    for (size_t i = 0; i < sizeof uncounted / sizeof *uncounted; i++) json_object_del(o, uncounted[i]);
     return o;
 }
 

@@ -10,7 +10,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/ends.h"
 #include "node/http/state/peers.h"
-#include "node/http/state/shards.h"
+#include "node/http/stats/client_walk.h"
 
 enum { OWNERS_ASKED_MAX = 1000 /* tokens of one question */ };
 
@@ -48,7 +48,7 @@ json_t *owners_here(struct http *h, struct slice tokens)
         if (end == at) break;
         map_u64_set(&w.wanted, token, &w);
     }
-    each_connection(h, HTTP_SLICE, note_owner, NULL, &w);
+    client_walk_visit(&(struct stat_query){h, .scope = {slice_str(SCOPE_OWNERS), .ids = tokens}}, HTTP_SLICE, note_owner, NULL, &w);
     map_u64_close(&w.wanted);
     mem_free(text);
     return w.found;

@@ -2,13 +2,8 @@
 #include "node/formats/amqp10/performative.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
-#include "node/http/state/shards.h"
+#include "node/http/stats/client_walk.h"
 #include "node/protocols/amqp10/session/connection.h"
-
-struct search {
-    struct slice name;
-    json_t *sessions;
-};
 
 static json_t *link_json(const struct amqp10_link_info *link)
 {
@@ -50,19 +45,18 @@ static json_t *session_json(const struct session *connection, const struct amqp1
     return o;
 }
 
-static void list_sessions(struct shard *s, const struct shard_connection_info *info, void *arg)
+static bool list_sessions(struct client_rows *c)
 {
-    struct search *search = arg;
     struct amqp10_session_info session;
-    (void)s;
-    if (!slice_is(search->name, info->session.peer)) return;
-    for (size_t at = 0; amqp10_connection_next_session(info->handle, &at, &session);)
-        json_array_append_new(search->sessions, session_json(info->handle, &session));
+    for (size_t at = 0; amqp10_connection_next_session(c->connection.handle, &at, &session);)
+        json_array_append_new(c->rows, session_json(c->connection.handle, &session));
+    return true;
 }
 
 json_t *sessions_here(struct http *h, struct slice connection)
 {
-    struct search search = {.name = connection, .sessions = json_array()};
-    each_connection(h, HTTP_SLICE, list_sessions, NULL, &search);
-    return search.sessions;
+    json_t *sessions = json_array();
+    struct stat_query query = {h, .scope = {slice_str(SCOPE_CONNECTION), .name = connection}};
+    client_walk_list(&query, list_sessions, sink_of_array(sessions));
+    return sessions;
 }

@@ -11,21 +11,18 @@
 #include "node/http/request/listing.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/ends.h"
-#include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
+#include "node/http/stats/client_walk.h"
 #include "node/protocols/stream/listing.h"
-
-struct walk {
-    uint64_t cursor;
-    bool more, publishers;
-    json_t *array;
-};
 
 /* --- on the shards' threads --- */
 
-/* NULL: the log is gone. */
-static json_t *row_of(struct shard *s, const struct shard_connection_info *c, uint64_t id)
+/* NULL: the log is gone, or not wanted. */
+static json_t *row_of(const struct client_rows *w, uint64_t id)
 {
+    struct shard *s = w->shard;
+    const struct shard_connection_info *c = &w->connection;
+    if (!client_rows_want_queue(w, id)) return NULL;
     const struct queue_record *q = topology_queue_by_id(broker_topology(shard_broker(s)), id);
     if (!q) return NULL;
     json_t *o = json_object(), *queue = json_object(), *connection = json_object();
@@ -42,26 +39,28 @@ static json_t *row_of(struct shard *s, const struct shard_connection_info *c, ui
     return o;
 }
 
-static void add_publishers(struct walk *w, struct shard *s, const struct shard_connection_info *c)
+/* A connection has 256 of them at most, so a slice may be that much longer. */
+static bool list_publishers(struct client_rows *w)
 {
     struct stream_publisher_info i;
-    for (size_t cursor = 0; stream_next_publisher(c->handle, &cursor, &i);) {
-        json_t *o = row_of(s, c, i.queue);
+    for (size_t cursor = 0; stream_next_publisher(w->connection.handle, &cursor, &i);) {
+        json_t *o = row_of(w, i.queue);
         if (!o) continue;
         json_put(o, "publisher_id", json_integer(i.id));
         json_put(o, "reference", json_slice(i.reference));
         json_put(o, "published", json_number(i.published));
         json_put(o, "confirmed", json_number(i.confirmed));
         json_put(o, "errored", json_number(i.errored));
-        json_array_append_new(w->array, o);
+        json_array_append_new(w->rows, o);
     }
+    return true;
 }
 
-static void add_readers(struct walk *w, struct shard *s, const struct shard_connection_info *c)
+static bool list_readers(struct client_rows *w)
 {
     struct stream_reader_info i;
-    for (size_t cursor = 0; stream_next_reader(c->handle, &cursor, &i);) {
-        json_t *o = row_of(s, c, i.queue);
+    for (size_t cursor = 0; stream_next_reader(w->connection.handle, &cursor, &i);) {
+        json_t *o = row_of(w, i.queue);
         if (!o) continue;
         json_put(o, "subscription_id", json_integer(i.id));
         json_put(o, "credits", json_number(i.credit));
@@ -71,42 +70,19 @@ static void add_readers(struct walk *w, struct shard *s, const struct shard_conn
         json_put(o, "properties", json_table(i.properties));
         json_put(o, LOG_ID, json_number(i.queue));
         json_put(o, LOG_PLACE, json_number(i.next));
-        json_array_append_new(w->array, o);
+        json_array_append_new(w->rows, o);
     }
+    return true;
 }
 
-/* A connection has 256 of them at most, so a slice may be that much longer. */
-static void walk_slice(struct shard *s, void *arg)
+void stream_readers_here(const struct stat_query *query, struct sink sink)
 {
-    struct walk *w = arg;
-    struct shard_connection_info c;
-    w->more = true;
-    for (unsigned i = 0; i < HTTP_SLICE && json_array_size(w->array) < HTTP_SLICE / 4; i++) {
-        if (!(w->more = shard_next_connection(s, &w->cursor, &c))) return;
-        if (w->publishers) add_publishers(w, s, &c);
-        else add_readers(w, s, &c);
-    }
+    client_walk_list(query, list_readers, sink);
 }
 
-static void walk(struct http *h, bool publishers, struct sink sink)
+void stream_publishers_here(const struct stat_query *query, struct sink sink)
 {
-    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
-        for (struct walk w = {.more = true, .publishers = publishers}; w.more;) {
-            w.array = json_array();
-            shard_call_any(node_shard(h->params.node, i), walk_slice, &w);
-            sink.add(sink.self, w.array);
-        }
-    }
-}
-
-void stream_readers_here(struct http *h, struct sink sink)
-{
-    walk(h, false, sink);
-}
-
-void stream_publishers_here(struct http *h, struct sink sink)
-{
-    walk(h, true, sink);
+    client_walk_list(query, list_publishers, sink);
 }
 
 static void add_as_consumers(void *self, json_t *all)
@@ -132,9 +108,9 @@ static void add_as_consumers(void *self, json_t *all)
     next->add(next->self, all);
 }
 
-void stream_consumers_here(struct http *h, struct sink sink)
+void stream_consumers_here(const struct stat_query *query, struct sink sink)
 {
-    walk(h, false, (struct sink){add_as_consumers, &sink});
+    stream_readers_here(query, (struct sink){add_as_consumers, &sink});
 }
 
 /* --- connections --- */
@@ -180,7 +156,7 @@ void api_stream_connection_delete(struct request *r, struct answer *a)
 /* --- publishers and consumers --- */
 
 struct client_kind {
-    void (*list_here)(struct http *h, struct sink sink);
+    stat_source *list_here;
     const char *question, *order;
 };
 
@@ -207,8 +183,9 @@ static void answer_rows(struct request *r, const struct client_kind *kind, const
     struct selection in_vhost = {"queue", "vhost", r->captures[0], .next = lag_sink(&lags)};
     struct selection named = {object, "name", r->captures[1], .next = selection_sink(&in_vhost)};
     struct sink sink = selection_sink(object ? &named : &in_vhost);
-    kind->list_here(r->http, sink);
-    peers_each(r, kind->question, (struct slice){0}, sink);
+    struct stat_scope scope = {.vhost = r->captures[0], .name = r->captures[1]};
+    if (object) scope.kind = slice_str(strcmp(object, "queue") ? SCOPE_CONNECTION : FLOW_QUEUE);
+    stat_rows_each(r, kind->list_here, kind->question, scope, sink);
     lag_search_finish(&lags);
     listing_finish(&l, l.count, l.count, a);
 }

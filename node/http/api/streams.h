@@ -4,6 +4,7 @@
 
 #include "node/http/request/request.h"
 #include "node/http/request/sink.h"
+#include "node/http/stats/stat_table.h"
 
 #define LOG_PLACE "log_place" /* beside LOG_ID: the offset that a reader wants next, until lag_sink() */
 
@@ -29,12 +30,11 @@ const json_t *log_end_take(const json_t *ends, json_t *reader, const json_t **un
 
 /* streams.c: clients of the stream protocol that are on this node. As /api/stream/consumers and /publishers have them,
  * the first with LOG_ID and LOG_PLACE. */
-void stream_readers_here(struct http *h, struct sink sink);
-void stream_publishers_here(struct http *h, struct sink sink);
+stat_source stream_readers_here, stream_publishers_here;
 /* The same readers in the shape of /api/consumers. */
-void stream_consumers_here(struct http *h, struct sink sink);
+stat_source stream_consumers_here;
 
 /* kafka_consumers.c: the same for the Kafka connections that are fetching. */
-void kafka_consumers_here(struct http *h, struct sink sink);
+stat_source kafka_consumers_here;
 
 #endif

@@ -17,6 +17,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/stream_reads.h"
+#include "node/http/stats/vhost_publishes.h"
 #include "router/queue_defaults.h"
 #include "router/vhost_defaults.h"
 
@@ -40,6 +41,7 @@ struct queue_sums {
     struct map_u64 absent; /* key_of() a queue without a replica on this node -> struct vhost_sum */
     struct buf absent_ids;
     bool has_streams;
+    struct stat_table *publishes; /* may be NULL */
 };
 
 static uint64_t key_of(struct slice vhost, struct slice queue)
@@ -95,7 +97,7 @@ static void add_remote_queues(void *arg, json_t *batch)
 
 static void queue_sums_open(struct queue_sums *sums, struct request *r, struct slice vhost)
 {
-    *sums = (struct queue_sums){0};
+    *sums = (struct queue_sums){.publishes = vhost_publishes_everywhere(r, vhost)};
     if (r->view.stats) queue_list_each(r->http, vhost, NULL, add_queues, sums);
     if (sums->absent.count)
         peers_each(r, "queues", buf_slice(&sums->absent_ids), (struct sink){add_remote_queues, sums});
@@ -109,6 +111,7 @@ static void queue_sums_close(struct queue_sums *sums)
         json_decref(sum->remote);
         mem_free(sum);
     }
+    stat_table_destroy(sums->publishes);
     map_u64_close(&sums->absent);
     buf_close(&sums->absent_ids);
     map_str_close(&sums->vhosts);
@@ -130,6 +133,7 @@ static void put_counts(json_t *o, struct request *r, const struct queue_sums *qu
     buf_put_u8(&key, 0);
     sampler_details(r->http->sampler, (const char *)key.data, &r->view, RANGE_LENGTHS, o);
     sampler_details(r->http->sampler, (const char *)key.data, &r->view, RANGE_MSG_RATES, messages);
+    vhost_publishes_add(queues->publishes, name, messages);
     json_put(o, "message_stats", messages);
     if (sum && sum->remote) json_sum(o, sum->remote);
     buf_close(&key);

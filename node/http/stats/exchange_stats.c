@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "node/formats/json/json_amqp.h"
-#include "node/http/state/shards.h"
+#include "node/http/stats/client_walk.h"
 #include "router/route.h"
 #include "router/vhost_objects.h"
 
@@ -53,7 +53,7 @@ static void add_closed(struct shard *s, void *arg)
 static void gather(void *arg)
 {
     struct gathering *g = arg;
-    each_connection(g->query->http, HTTP_SLICE, add_open, add_closed, g);
+    client_walk_visit(g->query, HTTP_SLICE, add_open, add_closed, g);
 }
 
 struct tallies exchange_counts_here(const struct stat_query *query)

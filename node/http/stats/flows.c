@@ -8,7 +8,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/request/rows.h"
 #include "node/http/state/ends.h"
-#include "node/http/state/shards.h"
+#include "node/http/stats/client_walk.h"
 
 enum { KEY_SIZE = 1024, CHANNEL_NAME_SIZE = 160 };
 enum { RATE_FACTOR = 3 }; /* With its series in the sampler, a flow takes so many times the size of its tally. */
@@ -127,13 +127,14 @@ static void add_closed(struct shard *s, void *arg)
     struct slice vhost;
     struct session_exchange_info x;
     g->shard = s;
+    if (slice_is(g->query->scope.kind, FLOW_CHANNEL)) return;
     for (size_t at = 0; shard_next_closed_exchange(s, &at, &vhost, &x);) add_routed(g, vhost, &x);
 }
 
 static void gather(void *arg)
 {
     struct gathering *g = arg;
-    each_connection(g->query->http, HTTP_SLICE / 8, add_open, add_closed, g);
+    client_walk_visit(g->query, HTTP_SLICE / 8, add_open, add_closed, g);
 }
 
 struct tallies flow_counts_here(const struct stat_query *query)

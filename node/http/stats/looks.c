@@ -12,6 +12,7 @@
 #include "node/http/stats/process.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/stream_reads.h"
+#include "node/http/stats/vhost_publishes.h"
 
 /* On its way over a shard. */
 struct walk {
@@ -224,6 +225,7 @@ void looks_take(struct looks *l, struct http *h, looks_book *book, void *arg)
     look_at_tallies(h, l, exchange_counts_here);
     l->omits_flows = look_at_tallies(h, l, flow_counts_here);
     look_at_tallies(h, l, stream_read_counts_here);
+    look_at_tallies(h, l, vhost_publish_counts_here);
     look_at_process(&w.node, node_settings(h->params.node));
     move_vhosts(&w);
     w.node.values[STAT_READY] = l->ready;

@@ -28,11 +28,17 @@ static void put_member(struct buf *lines, struct slice member)
 void stat_rows_each(struct request *r, stat_source *here, const char *question, struct stat_scope scope,
                     struct sink sink)
 {
-    struct buf lines = {0};
     here(&(struct stat_query){r->http, r, &r->view, scope}, sink);
+    stat_rows_of_peers(r, question, scope, sink);
+}
+
+void stat_rows_of_peers(struct request *r, const char *question, struct stat_scope scope, struct sink sink)
+{
+    struct buf lines = {0};
     put_member(&lines, scope.kind);
     put_member(&lines, scope.vhost);
     put_member(&lines, scope.name);
+    put_member(&lines, scope.ids);
     peers_each(r, question, buf_slice(&lines), sink);
     buf_close(&lines);
 }
@@ -54,6 +60,7 @@ void stat_rows_reply(struct http *h, stat_source *here, const struct view *v, st
     query.scope.kind = take_member(&rest);
     query.scope.vhost = take_member(&rest);
     query.scope.name = take_member(&rest);
+    query.scope.ids = take_member(&rest);
     here(&query, sink);
     mem_free(text);
 }

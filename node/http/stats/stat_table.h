@@ -8,9 +8,10 @@
 #include "node/http/request/request.h"
 #include "node/http/request/sink.h"
 
-/* Selects the objects whose statistics a request needs. A member without data selects all. */
+/* Selects the objects whose statistics or clients a request needs. A member without data selects all. */
 struct stat_scope {
     struct slice kind, vhost, name;
+    struct slice ids; /* Decimal numbers with blanks between, by which an index finds the object's clients (client_walk.h). */
 };
 
 /* What a node is asked for. `request` is NULL if another node or the sampler asks. */
@@ -26,9 +27,12 @@ typedef void stat_source(const struct stat_query *query, struct sink sink);
 
 /* Returns whether a member of a scope selects `value`. */
 bool stat_scope_selects(struct slice member, struct slice value);
-/* Passes the rows of this node and of all that reply to `question` to `sink`. If `question` is NULL, no node is asked. */
+/* Passes the rows of this node and of all that reply to `question` to `sink`. A node of 1.2.0 ignores the scope
+ * of a question about clients, so the sink has to select as well. */
 void stat_rows_each(struct request *r, stat_source *here, const char *question, struct stat_scope scope,
                     struct sink sink);
+/* The same without this node. */
+void stat_rows_of_peers(struct request *r, const char *question, struct stat_scope scope, struct sink sink);
 /* Replies to such a question. `lines` are those after its view. */
 void stat_rows_reply(struct http *h, stat_source *here, const struct view *v, struct slice lines, struct sink sink);
 /* Passes one row to `sink`. Moves `stats`. */

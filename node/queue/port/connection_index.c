@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/session_search.h"
 #include "router/registry_changes.h"
 
 /* A directory's user may be listed under another spelling. Names with the same hash only cause needless checks. */
@@ -76,15 +77,18 @@ static void note_change(void *arg, enum registry_kind kind, struct slice vhost, 
     if (kind == REGISTRY_USER || kind == REGISTRY_PERMISSION || kind == REGISTRY_TOPIC_PERMISSION) add_list(arg, CONNECTION_BY_USER, name);
 }
 
+static struct broker_connection *connection_at(struct list *link, enum connection_key key)
+{
+    struct connection_entry *entries = LIST_ITEM(link, struct connection_entry, link) - key;
+    return LIST_ITEM(entries, struct broker_connection, index_entries);
+}
+
 /* A connection that is refused is freed later, so the list stays. */
 static void check_list(const struct connection_index *index, enum connection_key key, uint64_t hash)
 {
     struct list *list = map_u64_get(&index->lists[key], hash);
     if (!list) return;
-    LIST_FOR(list, at) {
-        struct connection_entry *entries = LIST_ITEM(at, struct connection_entry, link) - key;
-        check_connection(LIST_ITEM(entries, struct broker_connection, index_entries));
-    }
+    LIST_FOR(list, at) check_connection(connection_at(at, key));
 }
 
 void connection_index_follow_registry(struct broker *b)
@@ -99,4 +103,30 @@ void connection_index_follow_registry(struct broker *b)
         LIST_FOR_SAFE(&b->ports->connections, link) check_connection(LIST_ITEM(link, struct broker_connection, link));
     }
     for (unsigned key = 0; key < CONNECTION_KEYS; key++) map_u64_close(&concerned.seen[key]);
+}
+
+bool session_search_by_name(const struct broker *b, enum connection_key key, struct slice name, session_found *found, void *arg)
+{
+    const uint64_t hashes[] = {hash_of(name), hash_of((struct slice){0})};
+    for (size_t i = 0; i < sizeof hashes / sizeof *hashes; i++) {
+        struct list *list = map_u64_get(&b->ports->connection_index.lists[key], hashes[i]);
+        if (!list) continue;
+        LIST_FOR(list, at) {
+            const struct session *session = connection_at(at, key)->session;
+            if (session && !found(arg, session)) return false;
+        }
+    }
+    return true;
+}
+
+const struct session *session_search_by_port(const struct broker *b, uint64_t port)
+{
+    const struct port *p = map_u64_get(&b->ports->by_id, port);
+    return p && p->channel ? p->channel->connection->session : NULL;
+}
+
+const struct session *session_search_by_owner(const struct broker *b, uint64_t token)
+{
+    const struct broker_connection *c = map_u64_get(&b->ports->owners, token);
+    return c ? c->session : NULL;
 }

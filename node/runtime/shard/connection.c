@@ -2,6 +2,7 @@
  * client's first byte: until then it is only a socket, which costs little and is counted nowhere. */
 #include "node/queue/port/alarms.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/runtime/shard/closed_vhosts.h"
 #include "node/runtime/shard/shard_internal.h"
 
 #include <stdio.h>
@@ -359,6 +360,7 @@ static void on_closed(void *self)
         session_info(c->session, &info);
         count(c, &c->shard->closed_stats, &c->shard->closed_traffic);
         exchanges_keep(c->shard, c->session, info.vhost);
+        closed_vhosts_add(c->shard, &info);
         session_destroy(c->session);
         broker_connection_close(c->broker);
         if (!c->hidden) remove_name(c);
@@ -860,11 +862,20 @@ static struct connection *find_named(struct shard *s, struct slice name)
     return NULL;
 }
 
-bool shard_find_connection(struct shard *s, struct slice name, struct shard_connection_info *info)
+bool shard_next_connection_named(struct shard *s, uint64_t name_hash, uint64_t *cursor, struct shard_connection_info *info)
 {
-    const struct connection *c = find_named(s, name);
-    if (c) describe(c, info);
-    return c != NULL;
+    const struct connection *oldest = map_u64_get(&s->named_connections, name_hash), *next = NULL;
+    for (const struct connection *c = oldest; c; c = next_namesake(c) == oldest ? NULL : next_namesake(c))
+        if (!c->closing && c->serial > *cursor && (!next || c->serial < next->serial)) next = c;
+    if (!next) return false;
+    *cursor = next->serial;
+    describe(next, info);
+    return true;
+}
+
+uint64_t shard_session_name_hash(const struct session *session)
+{
+    return hash_slice(slice_str(conn_of(session)->principal->peer));
 }
 
 bool shard_close_connection(struct shard *s, struct slice name, struct slice reason)

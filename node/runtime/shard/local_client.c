@@ -1,6 +1,7 @@
 #include "node/runtime/shard/local_client.h"
 
 #include "node/queue/port/events.h"
+#include "node/runtime/shard/closed_vhosts.h"
 #include "node/runtime/shard/shard_internal.h"
 
 struct broker_connection *shard_open_local_client(struct shard *s, struct session *session,
@@ -25,6 +26,7 @@ void shard_close_local_client(struct shard *s, struct broker_connection *connect
     session_stats_add(&s->closed_stats, &info.stats);
     session_stats_add(&s->closed_traffic.by_protocol[SHARD_COUNTED_AMQP091], &info.stats);
     exchanges_keep(s, session, info.vhost);
+    closed_vhosts_add(s, &info);
     broker_connection_close(connection);
     CHECK(s->local_clients);
     s->local_clients--;

@@ -1,5 +1,6 @@
 /* A shard's life: opened by the main thread, run by its own, stopped in phases. */
 #include "base/memory_budget.h"
+#include "node/runtime/shard/closed_vhosts.h"
 #include "node/runtime/shard/member_files.h"
 #include "node/runtime/shard/outside.h"
 #include "node/runtime/shard/shard_internal.h"
@@ -245,6 +246,7 @@ void shard_close(struct shard *s)
     engine_destroy(s->engine);
     for (unsigned i = 0; i < 64; i++) mem_free(s->peer_names[i]);
     exchanges_close(s);
+    closed_vhosts_close(s);
     map_u64_close(&s->named_connections);
     outside_answers_destroy(s->outside_answers);
     pthread_mutex_destroy(&s->calls_lock);

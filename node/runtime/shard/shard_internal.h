@@ -123,6 +123,8 @@ struct shard {
     struct shard_traffic closed_traffic;
     struct map_str closed_exchanges; /* struct closed_exchange by vhost and name */
     size_t closed_pairs;             /* that they have with queues */
+    struct map_str closed_vhosts;    /* closed_vhosts.c: by name, ... */
+    size_t closed_vhosts_kept;       /* ... and how many were left when the deleted ones were last removed */
     uint64_t waits[SHARD_WAITS];
     uint64_t connections_at_ms;
 
