@@ -58,6 +58,7 @@ static struct disk_room measure(struct sim_node *n)
                              .log_file_size = params->log_file_size,
                              .checkpoint_log_bytes = params->checkpoint_log_bytes,
                              .shard_count = n->shard_count,
+                             .now_ms = n->w->now_ms,
                              .was_low = n->room.low,
                              .was_nearly_full = n->room.nearly_full,
                              .baseline = n->room.baseline};

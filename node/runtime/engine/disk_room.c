@@ -5,6 +5,7 @@
 
 enum {
     CLEAR_BYTES = 32 << 20,      /* so much beyond the limit must be free again, or half of the limit: no flicker */
+    CLEAR_MS = 10000,            /* or anything beyond the limit, for so long */
     DISK_BYTES_PER_MS = 1 << 20, /* no disk fills faster */
     NEAR_BYTES_MAX = 1 << 30,    /* with so much beyond the limit no disk is near it */
     UNANSWERED_SHARE = 16,       /* of the room, one part in so many: seven nodes that write it twice leave some */
@@ -110,11 +111,14 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
     uint64_t beyond = beyond_limit(r), look_ms = beyond / DISK_BYTES_PER_MS;
     struct disk_room_answer a = {.look_ms = DISK_ROOM_LOOK_MS, .near = r->transfer_waits};
     if (!r->limit) return a;
-    a.low = r->was_low ? beyond <= least(r->limit / 2, CLEAR_BYTES) : !beyond;
+    /* The margin only prevents flicker, so it must not last: some data, such as half messages, leaves only after a publish. */
+    bool is_recent = r->was_low && r->now_ms - r->baseline.short_ms < CLEAR_MS;
+    a.low = !beyond || (is_recent && beyond <= least(r->limit / 2, CLEAR_BYTES));
     a.nearly_full = is_nearly_full(r);
     a.is_backlog = a.low && is_backlog(r);
     a.baseline = r->baseline;
     if (!a.nearly_full || !r->baseline.is_known) a.baseline = (struct disk_baseline){r->stored_bytes + r->unsaved_bytes, beyond, true};
+    if (!beyond) a.baseline.short_ms = r->now_ms;
     /* The next large message may need the space of one that has left, which only a checkpoint releases. */
     a.near |= a.low || beyond < least(r->limit, NEAR_BYTES_MAX) + forwarding_headroom(r);
     if (a.near) a.spare_bytes = 1 + compaction_bytes(r);
@@ -148,6 +152,7 @@ struct disk_offer disk_room_offer(const struct disk_room *r, uint64_t *ceiling)
                                .overdraft = less(left, forwarding_headroom(r) + floor + slack_above(floor)),
                                .spare = less(lendable, (lendable + added) / DRAINING_PART),
                                .lendable = lendable};
+    if (r->free_bytes < floor) offer.overdraft = less(lendable, forwarding_headroom(r) + (lendable + added) / 2);
     /* Half of what a large message is granted stays on the disk, and its forwarding needs the whole amount again. */
     offer.grantable = least(offer.grantable, lendable / 100 * GRANTABLE_PERCENT);
     uint64_t busy = r->compacting_bytes;

@@ -32,6 +32,7 @@ struct disk_baseline {
     uint64_t usage_bytes; /* stored and unsaved */
     uint64_t beyond_bytes;
     bool is_known;
+    uint64_t short_ms; /* the last time since then at which nothing was beyond the limit */
 };
 
 struct disk_room {
@@ -45,6 +46,7 @@ struct disk_room {
     uint64_t log_file_size;        /* of each shard's log */
     uint64_t checkpoint_log_bytes; /* that begin a checkpoint */
     unsigned shard_count;
+    uint64_t now_ms;
     bool was_low, was_nearly_full;
     struct disk_baseline baseline; /* of the last answer */
     bool transfer_waits; /* A replica lacks the space to catch up, so the node gives up its spare files. */

@@ -104,6 +104,7 @@ static uint8_t disk_report(struct shard *s, uint8_t before)
     room.was_low = before & ALARM_DISK;
     room.was_nearly_full = before & ALARM_NEARLY_FULL;
     room.baseline = s->disk_baseline;
+    room.now_ms = shard_now_ms(s);
     room_look(s, &room);
     if (!node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED)) room.limit = 0;
     struct disk_room_answer answer = disk_room_judge(&room);

@@ -51,6 +51,19 @@ static void an_alarm_ends_with_some_room_to_spare(void **state)
     assert_false(disk_room_judge(&r).low);
 }
 
+static void an_alarm_ends_after_ten_seconds_above_the_limit(void **state)
+{
+    (void)state;
+    struct disk_room r = usual(100 * MIB, 0);
+    for (r.now_ms = 50000; r.now_ms <= 90000; r.now_ms += 1000) {
+        r.free_bytes = 100 * MIB + (r.now_ms != 50000 && r.now_ms != 55000);
+        struct disk_room_answer answer = disk_room_judge(&r);
+        assert_int_equal(answer.low, r.now_ms < 65000);
+        r.was_low = answer.low;
+        r.baseline = answer.baseline;
+    }
+}
+
 static void who_wants_no_alarm_has_none(void **state)
 {
     (void)state;
@@ -199,6 +212,16 @@ static void each_kind_of_message_leaves_space_for_the_next(void **state)
     }
 }
 
+static void moves_get_half_of_what_another_program_has_left(void **state)
+{
+    (void)state;
+    struct disk_room r = usual(40 * MIB, 0);
+    uint64_t ceiling = UINT64_MAX;
+    uint64_t lendable = disk_room_offer(&r, &ceiling).lendable;
+    for (int i = 0; i < 20; i++) store(&r, disk_room_offer(&r, &ceiling).overdraft);
+    assert_int_equal(disk_room_offer(&r, &ceiling).lendable, lendable / 2);
+}
+
 static void an_admitted_message_can_be_forwarded(void **state)
 {
     (void)state;
@@ -261,6 +284,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(publishers_wait_while_there_is_room_for_every_checkpoint),
         cmocka_unit_test(an_alarm_ends_with_some_room_to_spare),
+        cmocka_unit_test(an_alarm_ends_after_ten_seconds_above_the_limit),
+        cmocka_unit_test(moves_get_half_of_what_another_program_has_left),
         cmocka_unit_test(who_wants_no_alarm_has_none),
         cmocka_unit_test(it_is_looked_at_more_often_the_less_room_there_is),
         cmocka_unit_test(what_is_under_way_fits_on_the_shortest_disk),
