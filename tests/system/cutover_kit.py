@@ -104,6 +104,10 @@ class Site(Pair):
         """Returns the metric of the alert."""
         return b"\nwarren_cutover_paused 1\n" in bytes(self.warren.api.exchange("GET", "/metrics")[1])
 
+    def permission_files(self) -> list[str]:
+        """Returns the broker of each copy of permissions that the commands have left on this machine."""
+        return sorted(path.name.partition("-")[0] for path in self.folder.rglob("*-permissions-*.json"))
+
     def product(self) -> str:
         """Returns the broker that a client of HAProxy reaches."""
         with self.front.connected() as connection:

@@ -1,6 +1,7 @@
 """warrenctl migrate cutover: its plan, its refusals, and a move from RabbitMQ 3.10 and back."""
 
 import contextlib
+import re
 import time
 from unittest import mock
 
@@ -70,6 +71,29 @@ def test_estimate():
     strict = {"max_pause_s": 30, "may_overtake": False}
     assert [bool(pause_conflicts(plan, strict)) for plan in (long, large, scheduled)] == [True, True, False]
     assert not pause_conflicts(long, {**strict, "may_overtake": True})
+
+
+def test_unknown_lengths():
+    """A length of 0 is shown only if it was counted"""
+    def shown(**changes):
+        plan = plan_of(facts(counts={}, **changes))
+        return plan.rows[0]["messages"], any("length is unknown" in one.line() for one in plan.findings)
+
+    assert shown(queues={Q: queue(type="stream", messages=0)}) == (0, False)
+    assert shown(queues={Q: queue(type="stream", messages=0)}, uncounted={Q}) == (None, True)
+    assert shown(queues={Q: queue(type="stream")}, uncounted={Q}) == (None, True)
+
+
+def test_limits_of_a_round_trip():
+    """What an earlier cut-over has done to a vhost's limits is no difference between the brokers"""
+    def compared(*values):
+        document, findings = compare(*({**dict.fromkeys(ORDER, []), "parameters": [
+            {"vhost": "/", "component": "vhost-limits", "name": "limits", "value": value}]} for value in values), "Warren")
+        return len(document["parameters"]), len(findings)
+
+    sealed = {"max-connections": 0}
+    assert [compared(*pair) for pair in (({}, sealed), ({"max-connections": 9}, sealed), ({"max-queues": 1}, {"max-queues": 2}))] == \
+        [(0, 0), (1, 0), (1, 1)]
 
 
 def test_definitions():
@@ -163,6 +187,7 @@ def test_there_and_back():
         assert "lead through HAProxy" in both.migrate(*both.words, "--amqp-url", f"amqp://127.0.0.1:{front.amqp_port}", fails=True)
         plan = run(dry_run)
         assert "1000 messages move now" in plan and "no effect in Warren: queue-mode of 'work'" in plan, plan
+        assert int(re.search(r"\tclicks\t(\d+)\t", plan)[1]) >= 20, plan    # Stored offsets count too.
         assert "No cut-over" in run(abort)
         both.assert_no_migration()
 

@@ -254,7 +254,7 @@ def a_shortfall_stops_the_switch(both):
 def a_command_switches_and_messages_overtake(both):
     fill_backlogs(both.rabbit)
     words = [*both.words, "--max-pause", "0", "--overtake", "--switch-command"]
-    assert "exited with 1" in both.migrate(*words, "false", fails=True)
+    assert re.search("exited with 1.*cutover --switch-command COMMAND", both.migrate(*words, "false", fails=True), re.DOTALL)
     assert not ready(both.warren, "held.classic") and "--back" in both.migrate("cutover", "--abort", fails=True)
     assert "give it again" in both.migrate("cutover", fails=True)
     assert "can be stopped" in both.migrate(*words, f"echo $WARREN_SWITCH_TO > {both.folder}/switched")
@@ -387,19 +387,84 @@ def test_rabbitmq_freezes_on_the_way_back(is_draining):
             schedule(both.rabbit, 600)
         assert both.cut_over()["can_stop_source"] != is_draining
         fill_backlogs(both.warren)
-        pids = both.brokers.pids()
         interrupted_at(both, "move", "--back")
-        try:
-            for pid in pids:
-                os.kill(pid, signal.SIGSTOP)
+        with frozen_rabbitmq(both):
             output = both.migrate("cutover", "--abort", "--overtake", "--timeout", "10", fails=True)
             assert "The clients use Warren" in output and not both.is_paused() and both.product() == "Warren", output
-        finally:
-            for pid in pids:
-                os.kill(pid, signal.SIGCONT)
         assert "has all its messages" in both.migrate("cutover", "--abort")
         both.assert_no_migration()
         take_backlogs(both.front, is_ordered=False)
+
+
+@contextlib.contextmanager
+def frozen_rabbitmq(both):
+    pids = both.brokers.pids()
+    try:
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        yield
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+
+
+@pytest.mark.long
+@pytest.mark.heavy
+@pytest.mark.limit(500)
+def test_freeze_outlasts_the_abort():
+    """The command reopens RabbitMQ when that thaws, with its messages in their order"""
+    with site() as both:
+        fill_backlogs(both.rabbit)
+        with both.held_at("move") as tool:
+            tool.send_signal(signal.SIGCONT)
+            await_some_moved(both.warren)
+            with frozen_rabbitmq(both):
+                assert any(line.startswith("waiting: RabbitMQ") for line in tool.stdout) and both.is_paused()
+            output = tool.stdout.read()
+        assert "the clients use RabbitMQ again" in output and not both.is_paused() and not both.permission_files(), output
+        both.assert_no_migration()
+        take_backlogs(both.front)
+
+
+@pytest.mark.long
+@pytest.mark.heavy
+@pytest.mark.limit(400)
+def test_reversal_without_rabbitmq():
+    """Warren reopens by itself if no message has left it, and RabbitMQ's delayed exchanges keep only the abort from ending"""
+    with site() as both:
+        schedule(both.rabbit, 600)
+        assert not both.cut_over()["can_stop_source"]
+        both.warren.fill("kept", [b"kept"])
+        with both.held_at("prepare", "--back"):
+            pass
+        path = "/api/parameters/migration/warren-migration/cutover"     # The tests' RabbitMQ lacks the plugin.
+        journal = both.warren.api.get(path)
+        both.warren.api.post("/api/definitions", {"parameters": [{**journal, "value": {
+            **journal["value"], "target_delays": True}}]})
+        with both.held_at("copy", "--back", "--timeout", "10") as tool, frozen_rabbitmq(both):
+            tool.send_signal(signal.SIGCONT)
+            output = tool.stdout.read()
+        assert "The clients use Warren" in output and not both.is_paused(), output
+        assert kit.bodies_of(both.front.take("kept", 1)) == [b"kept"]
+        assert "add --accept schedule" in both.migrate("cutover", "--abort", fails=True)
+        assert kit.bodies_of(both.front.take("retry", 1)) == [b"retry"]
+        assert "has all its messages" in both.migrate("cutover", "--abort", "--accept", "schedule")
+        both.assert_no_migration()
+
+
+@pytest.mark.long
+@pytest.mark.heavy
+@pytest.mark.limit(300)
+def test_finish_without_rabbitmq():
+    """--accept unverified ends a drain whose RabbitMQ is gone, and does not call that empty"""
+    with site() as both:
+        schedule(both.rabbit, 600)
+        assert not both.cut_over()["can_stop_source"]
+        both.brokers.kill(0)
+        assert "add --accept unverified" in both.migrate("finish", "--timeout", "3", fails=True)
+        output = both.migrate("finish", "--accept", "unverified")
+        assert "without a proof" in output and "can be stopped" not in output, output
+        assert both.warren.api.find("/api/vhosts/warren-migration") is None
 
 
 def consume_plainly(side, name):

@@ -265,9 +265,11 @@ def test_round_trip_with_links(version):
         assert_links_run_on(both, rabbit)
         front.take("taken", 1)
         send(front, "log", [b"third"])
+        assert both.permission_files() == ["warren"]
         kept = [name for name in helper_exchanges(rabbit) if "taken" not in name]
 
-        assert both.cut_over()["can_stop_source"]
+        report = both.cut_over()
+        assert report["can_stop_source"] and "vhost-limits" not in str(report) and both.permission_files() == ["rabbitmq"]
         assert_links_run_on(both, warren)
         assert front.read("log", 3) == [b"first", b"second", b"third"]
         assert not helper_exchanges(rabbit) and set(helper_exchanges(warren)) <= set(kept)

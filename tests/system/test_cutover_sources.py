@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import signal
 import threading
 import time
@@ -15,7 +16,7 @@ from cutover_kit import read_on, site
 from migrate_kit import QUORUM, STREAM, Side, ready, send
 
 from ctl.cli.outcome import TEMPORARY, Failure
-from ctl.cutover import command, proof, watchdog
+from ctl.cutover import command, proof, steps, watchdog
 from ctl.cutover.switch import Haproxy
 from ctl.migrate.migrate_brokers import Broker, Rabbit
 
@@ -78,15 +79,14 @@ def test_own_connection_in_haproxy(shown, carries):
 
 def test_deadline():
     """The deadline of a pause ends a wait that has none of its own"""
-    dog = watchdog.Watchdog(0)
-    dog.limit_s = 0.05
+    dog = watchdog.Watchdog(0.05)
     with pytest.raises(watchdog.Interrupted, match="no progress"), dog.armed():
         time.sleep(kit.PATIENCE)
 
 
 def test_second_hangup():
     """A terminal that closes sends SIGHUP twice, and the second one does not interrupt the abort"""
-    dog = watchdog.Watchdog(0)
+    dog = watchdog.Watchdog(kit.PATIENCE)
     signal.signal(signal.SIGHUP, signal.SIG_DFL)
     with pytest.raises(watchdog.Interrupted, match="SIGHUP"), dog.armed():
         os.kill(os.getpid(), signal.SIGHUP)
@@ -103,6 +103,30 @@ def test_any_failure_aborts(error):
             pytest.raises(Failure, match="is aborted"):
         command._run(pair, None)
     abort.assert_called_once()
+
+
+@pytest.mark.parametrize("outages, error, timeout, attempts, outcome", [
+    ([["RabbitMQ"]] * 3, watchdog.Stalled("no progress"), 60, 2, "is aborted"),
+    ([["RabbitMQ"]], watchdog.Stalled("no progress"), 60, 2, "is aborted"),
+    ([[], ["Warren"]], Failure("no majority"), 60, 2, "is aborted"),
+    ([["RabbitMQ"]] * 3, watchdog.Stalled("no progress"), 0, 1, "are paused"),
+    ([["RabbitMQ"]] * 3, watchdog.Interrupted("SIGTERM"), 60, 1, "are paused"),
+    ([], Failure("the target refuses a message"), 60, 1, "--abort --overtake$")])
+def test_abort_outlasts_an_outage(outages, error, timeout, attempts, outcome):
+    """An abort that an outage has defeated is repeated until --timeout, and any other names the command that reopens the source"""
+    work = mock.MagicMock(**{"can_reopen_alone.return_value": False, "pair.call.timeout": timeout,
+                             "pair.outages.side_effect": map(list, [*outages, *[[]] * 5])})
+    work.journal.state = work.pair.journal.state = {"step": "gather", "is_paused": True, "overtakes": False}
+    with mock.patch.object(command, "_abort", side_effect=[error, mock.MagicMock()]) as abort, mock.patch("time.sleep"):
+        assert re.search(outcome, command._undo(work, Failure("failed"))) and abort.call_count == attempts
+
+
+def test_switch_outlasts_an_outage():
+    """No abort can follow the switch, so it is repeated for longer than the other steps"""
+    pair = mock.MagicMock(**{"call.timeout": 600, "journal.state": {"step": "switch", "switch": None}})
+    with mock.patch("time.sleep"), mock.patch("time.monotonic", side_effect=range(0, 600, 20)):
+        steps.Cutover(pair, print)._repeat(mock.Mock(side_effect=[*[Failure("HAProxy is down")] * 9, "drain"]))
+    pair.journal.record.assert_called_once_with(step="drain")
 
 
 def test_search_of_warren():
@@ -157,6 +181,7 @@ def a_failure_reopens_rabbitmq(both, words):
     assert tool.returncode == TEMPORARY and "the clients use RabbitMQ again" in output, output
     assert both.product() == "RabbitMQ" and not both.is_paused()
     both.assert_no_migration()
+    assert not both.permission_files()
     both.warren.api.delete("/api/operator-policies/%2F/full")
     assert both.rabbit.api.get("/api/vhost-limits/%2F")[0]["value"] == {"max-connections": CONNECTIONS}
     assert len(both.rabbit.api.get("/api/bindings/%2F/e/amq.rabbitmq.event/q/events")) == 1

@@ -46,6 +46,7 @@ class Facts(typing.NamedTuple):
     unpermitted: set[str] = set()       # the vhosts in which no user has permissions on either broker
     reached: set[Key] = set()           # the queues to which scheduled messages are routed
     plugin_exchanges: set[Key] = set()  # RabbitMQ's delayed exchanges
+    uncounted: set[Key] = set()         # the queues with only RabbitMQ's statistics, which show 0 for seconds after a queue was filled
 
 
 class Plan(typing.NamedTuple):
@@ -62,11 +63,16 @@ def plan_of(facts: Facts) -> Plan:
     size = sum(facts.queues[key].get("message_bytes") or 0 for key in moved)
     pause_s = FIXED_S + QUEUE_S * len(facts.counts) + CLIENT_S * len(facts.clients) + \
         max(sum(moved.values()) / MESSAGES_PER_S, size / BYTES_PER_S)
-    rows = [{"vhost": key[0], "queue": key[1], "messages": facts.counts.get(key, length_of(queue)),
+    rows = [{"vhost": key[0], "queue": key[1], "messages": _known_count(facts, key),
              "plan": "copy ahead" if is_stream(queue) else "ends with its clients" if is_temporary(queue) else
              "move when due" if key in facts.delaying else "move in the pause"} for key, queue in sorted(facts.queues.items())]
     return Plan([*_about_clients(facts), *_about_queues(facts), *_about_schedules(facts), *_about_streams(facts)],
                 sum(moved.values()), sum(max(facts.counts[key], 0) for key in facts.delaying), pause_s, rows)
+
+
+def _known_count(facts: Facts, key: Key) -> int | None:
+    count = facts.counts.get(key, facts.queues[key].get("messages"))
+    return None if count is None or count < 0 or (count == 0 and key in facts.uncounted) else count
 
 
 def _about_clients(facts: Facts) -> list[Finding]:
@@ -115,6 +121,9 @@ def _about_queues(facts: Facts) -> list[Finding]:
                          (queue.get("is_on_rabbitmq") or setting_of(queue, "delivery-limit") is not None))),
         *risk("unsupported", "MQTT sessions are not copied, so these clients miss messages until they subscribe again",
               (named(key) for key in lasting if key[1].startswith(MQTT_QUEUES))),
+        *about(NOTE, "the estimates leave out these queues, because their length is unknown; a user with permissions in their vhost can "
+                     "count them", (named(key) for key in facts.uncounted
+                                    if _known_count(facts, key) is None and not is_temporary(facts.queues[key]))),
         *about(NOTE, "the TTL of a moved message starts again",
                keys_where(lasting, lambda queue: setting_of(queue, "message-ttl") and key_of(queue) not in facts.delaying))]
 
@@ -181,8 +190,14 @@ def make_plan(call: Call, source: Broker, target: Broker, state: Item) -> Plan:
     delaying = set(migrate_scheduled.delay_queues(source, unread, {}))
     ready = {key_of(one): one.get("messages_ready") or 0 for one in source.listing("/api/queues?columns=name,vhost,messages_ready")
              if is_temporary(queues.get(key_of(one), {}))}
+    uncounted = set(queues) if source is rabbit else set()
+    for key in streams_among(queues) if source is rabbit else ():
+        with contextlib.suppress(Failure):
+            queues[key]["messages"] = proof.stream_length(rabbit, key)
+            uncounted.remove(key)
     with contextlib.suppress(Failure):  # The statistics have to do for an administrator without permissions in the vhosts.
         found = counts(source, lasting)
+        uncounted -= found.keys()
         unread = {key: unread[key] for key in migrate_scheduled.without_consumers(source, set(unread))}
         delaying = set(migrate_scheduled.delay_queues(source, unread, found))
         ready |= counts(source, [key for key in ready if source is rabbit and not queues[key].get("exclusive")])
@@ -201,7 +216,7 @@ def make_plan(call: Call, source: Broker, target: Broker, state: Item) -> Plan:
         has_stream_port=bool(rabbit.stream_port), has_outage=rabbit.has_outage(),
         half_messages=[] if source is rabbit else source.listing("/api/half-messages"), sealed=fence.sealed(source),
         unpermitted=set(state["vhosts"]) - {one["vhost"] for broker in (source, target) for one in fence.permissions_of(broker)},
-        reached=set(migrate_scheduled.reached_queues(source, delaying)),
+        reached=set(migrate_scheduled.reached_queues(source, delaying)), uncounted=uncounted,
         plugin_exchanges=set(map(key_of, migrate_scheduled.delayed_exchanges(source) if source is rabbit else []))))
     copied = {key: queue for key, queue in queues.items() if not is_temporary(queue)}
     is_importable = all(one.severity != CONFLICT for one in difference.findings)

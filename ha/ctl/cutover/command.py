@@ -3,6 +3,7 @@
 import contextlib
 import math
 import secrets
+import time
 import traceback
 import typing
 
@@ -11,16 +12,17 @@ from ..cli.call import Call
 from ..cli.formatters import Report, Rows, render_rows
 from ..cli.outcome import DATA, PARTIAL, SOFTWARE, TEMPORARY, BadUsage, Failure
 from ..migrate import migrate_check, migrate_scheduled
-from ..migrate.migrate_brokers import OWN_NAME, Broker, Item, Rabbit, key_of, named
+from ..migrate.migrate_brokers import OWN_NAME, PROBE_S, Broker, Item, Rabbit
 from ..migrate.migrate_findings import CONFLICT, NAMES_SHOWN, RISK, Finding, risk
 from ..migrate.migrate_state import Store
 from . import checks, drain, fence, steps, switch
 from .journal import Journal, Stopped
-from .pair import Pair
+from .pair import RABBITMQ, Pair
 from .steps import Cutover
-from .watchdog import Interrupted, outlive_terminal
+from .watchdog import Interrupted, Stalled, outlive_terminal
 
 MAX_PAUSE_S = 30.0
+OUTAGE_POLL_S = 1.0
 NO_CUTOVER = "No cut-over is in progress."
 SWITCHES = {"haproxy": list, "rabbitmq-servers": list, "warren-servers": list, "switch-command": str, "max-pause": float,
             "overtake": bool, "abort": bool, "back": bool}
@@ -173,21 +175,17 @@ def _abort(call: Call, journal: Journal, administrator: Rabbit | None) -> Report
     if step in (steps.SWITCH, steps.DRAIN, steps.DONE):
         option = "--no-back" if journal.state["is_back"] else "--back"
         raise Failure(f"the switch has begun, so both brokers can have new messages; reverse the cut-over with {option} instead")
-    if journal.state.get("target_delays") and step not in steps.ABORT_STEPS:
-        exchanges = migrate_scheduled.delayed_exchanges(_target_of(call, journal, administrator))
-        steps.refuse_unsafe(risk("schedule", "the messages of these delayed exchanges would no longer move when they are due; complete the "
-                                             "reversal instead, and then cut over again", (named(key_of(one)) for one in exchanges)),
+    if journal.state.get("target_delays") and step == steps.PREPARE:
+        steps.refuse_unsafe(risk("schedule", "the messages of delayed exchanges would no longer move when they are due; complete the "
+                                             "reversal instead, and then cut over again", [Pair(call, journal).target.title]),
                             call.option("accept", []), "Nothing was aborted.")
     has_moved = step == steps.MOVE or journal.state["reverses"]     # A reversal has ended the drain of the target's messages.
+    # Before the first shovel, the source has its whole backlog in order, and can open without waiting for the target.
+    opens_first = journal.state["overtakes"] if step in steps.ABORT_STEPS else not journal.state.get("has_started_shovels")
     journal.claim(step=step if step in steps.ABORT_STEPS else steps.GATHER if has_moved else steps.REOPEN,
-                  overtakes=bool(call.option("overtake") or (step in steps.ABORT_STEPS and journal.state["overtakes"])),
+                  overtakes=bool(call.option("overtake") or opens_first),
                   switch=_chosen(call, journal.state)["switch"], **(_address_of(administrator) if administrator else {}))
     return _run(Pair(call, journal), administrator)
-
-
-def _target_of(call: Call, journal: Journal, administrator: Rabbit | None) -> Broker:
-    api = (administrator or Pair(call, journal).rabbit).api if journal.state["is_back"] else call.api
-    return Broker("the target", api, journal.state["vhosts"])
 
 
 def _run(pair: Pair, administrator: Rabbit | None, findings: typing.Sequence[Finding] = ()) -> Report:
@@ -213,8 +211,9 @@ def _run(pair: Pair, administrator: Rabbit | None, findings: typing.Sequence[Fin
         call.api.connection.close()     # A request may have been interrupted.
         outcome = _undo(work, failure) if state["step"] in steps.UNDOABLE else _situation(pair)
         if state["step"] == steps.DRAIN:
-            outcome += " Run warrenctl migrate finish to complete the cut-over."
-        raise Failure(f"{failure.text}\n{outcome}", failure.code, data=failure.data and {**failure.data, "outcome": outcome}) from None
+            outcome += " Run warrenctl migrate finish to complete the cut-over." + (
+                " If RabbitMQ is gone for good, add --accept unverified." if pair.is_forward else "")
+        raise Failure(f"{failure.text}\n{outcome}", failure.code, data=failure.data and {**failure.data, "outcome": outcome}) from error
     finally:
         pair.progress.end()
     if step == steps.ABORTED:
@@ -242,24 +241,57 @@ def _as_failure(error: BaseException) -> Failure:
 
 
 def _undo(work: Cutover, failure: Failure) -> str:
-    """Aborts after a failure in the pause, and says where the clients are. It gives up the order only if --overtake allows that."""
-    pair, journal, can_reopen_alone = work.pair, work.journal, work.can_reopen_alone()
+    """Aborts after a failure in the pause, and says where the clients are. It gives up the order only if --overtake allows that.
+
+    If an outage defeats the abort, it tries again when that is over, because nobody else would reopen the source."""
+    pair, journal = work.pair, work.journal
+    deadline = time.monotonic() + pair.call.timeout
     outlive_terminal()
     try:
         with pair.watchdog.armed():
             work.announce(f"failed: {failure.text}")
-            journal.check_owner()
-            advice = _abort(pair.call, journal, None).data["advice"]
-    except (Failure, Interrupted) as error:
-        if can_reopen_alone and journal.state["is_paused"] and not isinstance(error, Stopped):
-            with contextlib.suppress(Failure, Interrupted, KeyError), pair.watchdog.armed():
-                work.reopen_alone()
-                return ("The clients use RabbitMQ again, and no message has moved. When Warren is available, complete the abort with "
-                        "warrenctl migrate cutover --abort.")
-        text = f"{pair.source.title} was not reopened: {error}" if journal.state["is_paused"] else str(error)
+        while True:
+            outages = pair.outages()
+            try:
+                with pair.watchdog.armed():
+                    journal.check_owner()
+                    advice = _abort(pair.call, journal, None).data["advice"]
+                return "\n".join([f"The cut-over is aborted, and the clients use {pair.source.title} again. Remove the cause, and repeat "
+                                  "the command.", *advice])
+            except (Failure, Interrupted) as error:
+                if not journal.state["is_paused"] or isinstance(error, Stopped):
+                    raise
+                outages += pair.outages()   # One can have begun or ended during the attempt.
+                if work.can_reopen_alone() and RABBITMQ not in outages:
+                    with contextlib.suppress(Failure, Interrupted, KeyError), pair.watchdog.armed():
+                        work.reopen_alone()
+                        return ("The clients use RabbitMQ again, and no message has moved. When Warren is available, complete the abort "
+                                "with warrenctl migrate cutover --abort.")
+                if not outages or _is_signal(error) or not _await_brokers(work, outages[-1], deadline):
+                    raise
+    except (Failure, Interrupted, KeyboardInterrupt) as error:
+        reason: str = _as_failure(error).text
+        text = f"{pair.source.title} was not reopened: {reason}" if journal.state["is_paused"] else reason
         return text if text.endswith(_situation(pair)) else f"{text}\n{_situation(pair)}"
-    return "\n".join([f"The cut-over is aborted, and the clients use {pair.source.title} again. Remove the cause, and repeat the command.",
-                      *advice])
+
+
+def _is_signal(error: BaseException) -> bool:
+    return any(isinstance(one, (Interrupted, KeyboardInterrupt)) and not isinstance(one, Stalled) for one in (error, error.__cause__))
+
+
+def _await_brokers(work: Cutover, missing: str, deadline: float) -> bool:
+    """Returns False if they are not available by `deadline`."""
+    pair = work.pair
+    if (left_s := deadline - time.monotonic()) > 0:
+        work.announce(f"waiting: {missing} is unavailable. The clients are paused, and the abort continues if it returns within "
+                      f"{left_s:.0f} s." + ("" if pair.is_forward else " To reopen Warren now, and give up the order, run warrenctl "
+                                                                       "migrate cutover --abort --overtake."))
+    while time.monotonic() < deadline:
+        if not pair.outages():
+            return True
+        with pair.watchdog.armed():
+            time.sleep(OUTAGE_POLL_S)
+    return False
 
 
 def _unless_unseen(result: Report) -> Report:
@@ -279,7 +311,7 @@ def _outlook(pair: Pair, remainder: list[str], unseen: list[str]) -> list[str]:
         return [f"Keep {source} running, because it has not shown that it is empty. Run warrenctl migrate finish to try again. If you "
                 "have checked it yourself, add --accept unverified.", *(f"  {line}" for line in remainder[:NAMES_SHOWN])]
     if unseen and not remainder:
-        return [f"No message was found in {source}, but this was not verified:", *(f"  {line}" for line in unseen[:NAMES_SHOWN])]
+        return [f"The cut-over has ended without a proof that {source} is empty:", *(f"  {line}" for line in unseen[:NAMES_SHOWN])]
     if remainder:
         return [f"Keep {source} running. Its scheduled messages move when they are due, and warrenctl migrate status tells when it can be "
                 "stopped. If other messages remain, run warrenctl migrate finish.", *(f"  {line}" for line in remainder[:NAMES_SHOWN])]
@@ -292,13 +324,18 @@ def _situation(pair: Pair) -> str:
     """Tells the operator where the clients are, and what to do."""
     step = pair.journal.state["step"]
     if step in steps.ABORT_STEPS:
-        return f"The abort is at the step '{step}'. Repeat warrenctl migrate cutover --abort" + (
-            f"; with --overtake, it reopens {pair.source.title} at once and gives up the order. The clients are paused."
-            if pair.journal.state.get("is_paused") else f". The clients use {pair.source.title}.")
+        if not pair.journal.state.get("is_paused"):
+            return f"The abort is at the step '{step}'. Repeat warrenctl migrate cutover --abort. The clients use {pair.source.title}."
+        return f"The clients are paused, and the abort is at the step '{step}'. Remove the cause, and run warrenctl migrate cutover " + (
+            "--abort" if step == steps.REOPEN or pair.journal.state["overtakes"] else
+            f"--abort\nTo reopen {pair.source.title} now, and give up the order of the queues that have begun to move, run warrenctl "
+            "migrate cutover --abort --overtake")
     if step in (steps.DRAIN, steps.DONE):
         return f"The clients use {pair.target.title}."
     if step == steps.SWITCH:
-        return "The clients may be paused. Repeat the command to complete the switch."
+        has_command = (pair.journal.state["switch"] or {}).get("has_command")
+        return (f"The clients may be paused. {pair.source.title} stays closed, because some may use {pair.target.title} already. To "
+                f"complete the switch, run warrenctl migrate cutover{' --switch-command COMMAND' if has_command else ''}")
     clients = f"The clients still use {pair.source.title}" if step == steps.PREPARE else "The clients are paused"
     return f"{clients}, at the step '{step}'. Repeat the command to continue, or add --abort."
 
@@ -314,6 +351,8 @@ def status(call: Call, journal: Journal) -> Report:
     remainder = [*unseen, *held]
     if step == steps.DRAIN:
         journal.state["other_vhosts"] = fence.other_vhosts(pair)
+    else:
+        unseen = journal.state.get("unseen", [])
     if not remainder and step == steps.DRAIN and not call.option("dry-run"):
         journal.record(step=steps.DONE)
         fence.seal(pair)
@@ -327,7 +366,12 @@ def finish(call: Call, journal: Journal) -> Report:
     if journal.state["step"] not in (steps.DRAIN, steps.DONE):
         raise Failure(f"a cut-over is in progress. {_situation(Pair(call, journal))}".replace("the command", "warrenctl migrate cutover"))
     journal.claim(is_schedule_over="schedule" in call.option("accept", []))
-    result = _run(Pair(call, journal), None)
+    pair = Pair(call, journal)
+    if pair.is_forward and "unverified" in call.option("accept", []) and RABBITMQ in pair.outages(min(steps.RETRY_S, call.timeout)):
+        pair.rabbit.api.timeout = PROBE_S   # Removing the cut-over still tries it.
+        if journal.state["step"] == steps.DRAIN:
+            Cutover(pair, progress.write).end_without_rabbitmq()
+    result = _run(pair, None)
     if result.data["remainder"]:
         raise Failure(result.text, TEMPORARY, bare=True, data={**result.data, "result": "error"})
     return result

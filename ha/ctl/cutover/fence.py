@@ -11,6 +11,7 @@ from ..cli.state_folder import state_folder
 from ..client.api import path_of
 from ..migrate.migrate_brokers import OWN_NAME, Broker, Item, Key, is_stream, length_of, named
 from ..migrate.migrate_clients import describe
+from ..migrate.migrate_state import name_for
 from .pair import Pair, about_unlisted
 
 PERMISSIONS, BINDINGS, LIMITS = "permissions", "own bindings", "connection limits"  # the journal's lists
@@ -37,8 +38,24 @@ def _keep_a_copy(pair: Pair, permissions: list[Item]) -> None:
     with contextlib.suppress(OSError):
         folder = state_folder("cutover")
         folder.mkdir(parents=True, exist_ok=True)
-        path = folder / f"{pair.source.title.lower()}-permissions-{began}.json"
+        path = folder / _name_of_copy(pair, pair.source, began)
         path.write_text(json.dumps({PERMISSIONS: permissions}), encoding="utf-8")
+
+
+def _name_of_copy(pair: Pair, broker: Broker, began: str) -> str:
+    """One machine can move several sites, which have the same vhosts."""
+    site = name_for(str(pair.journal.state["cluster_id"])).split()[-1]
+    return f"{broker.title.lower()}-permissions-{began}-{site}.json"
+
+
+def forget_copies(pair: Pair, broker: Broker) -> None:
+    """Deletes this machine's files of those vhosts of `broker` that are open again."""
+    with contextlib.suppress(Failure, OSError):
+        opened = {one["vhost"] for one in permissions_of(broker.whole())}
+        for path in state_folder("cutover").glob(_name_of_copy(pair, broker, "*")):
+            with contextlib.suppress(ValueError, KeyError):
+                if {one["vhost"] for one in json.loads(path.read_text(encoding="utf-8"))[PERMISSIONS]} <= opened:
+                    path.unlink()
 
 
 def advice() -> list[str]:

@@ -26,6 +26,7 @@ class Journal:
 
     def __init__(self, call: Call, state: Item) -> None:
         self.store, self.state = Store(call), state
+        self.token = secrets.token_hex(8)   # It stays the same, so that a claim whose write has failed can be repeated.
 
     @staticmethod
     def find(call: Call) -> "Journal | None":
@@ -36,7 +37,7 @@ class Journal:
 
     def claim(self, **changes: typing.Any) -> None:
         """Makes this command the owner."""
-        self.state.update(changes, owner=secrets.token_hex(8))
+        self.state.update(changes, owner=self.token)
         self.store.create()
         self.store.write({RECORD: self.state})
 
@@ -44,6 +45,11 @@ class Journal:
         """Raises Stopped if another command has claimed or removed the journal."""
         if (self.store.read(RECORD) or {}).get("owner") != self.state["owner"]:
             raise Stopped("another warrenctl migrate command has taken over the cut-over")
+
+    def probe(self) -> None:
+        """Raises a Failure unless it could be written now. A node without a majority still lets it be read."""
+        self.check_owner()
+        self.store.write({f"{RECORD} probe": {"token": secrets.token_hex(8)}})
 
     def record(self, **changes: typing.Any) -> None:
         self.check_owner()

@@ -76,6 +76,13 @@ def hand_over(pair: Pair) -> None:
         _forget(pair, saved)
 
 
+def start_on_target(pair: Pair) -> None:
+    """The part of hand_over() that needs no source. The step `close` has stopped the links there."""
+    if saved := _saved(pair):
+        _start(pair, pair.target, saved)
+        _forget(pair, saved)
+
+
 def restart(pair: Pair) -> None:
     """Starts the stopped links on the source: after an abort, or before the reversal of a cut-over that has not handed them over."""
     restore_limits(pair)

@@ -8,15 +8,16 @@ from ..cli.call import Call
 from ..cli.formatters import FOR_MACHINES
 from ..cli.outcome import TEMPORARY, Failure, Refused
 from ..cli.progress import Progress
-from ..client.api import path_of
-from ..migrate.migrate_brokers import OWN_NAME, Broker, Item, Key, Rabbit, is_stream, is_temporary, source_api
+from ..client.api import Api, path_of
+from ..migrate.migrate_brokers import OWN_NAME, PROBE_S, Broker, Item, Key, Rabbit, is_stream, is_temporary, source_api
 from ..migrate.migrate_findings import NAMES_SHOWN
 from ..topology.definitions import ALL_PERMISSIONS
 from .journal import Journal, Stopped
-from .watchdog import Watchdog
+from .watchdog import MIN_STALL_S, Stalled, Watchdog
 
 POLL_S = 0.1
 DOWN = -1   # in place of the count of a queue that is unavailable
+RABBITMQ, RABBITMQ_NODE, WARREN = "RabbitMQ", "a node of RabbitMQ", "Warren"    # what can be unavailable
 
 
 def counts(broker: Broker, keys: typing.Collection[Key], consumed: typing.Container[Key] = ()) -> dict[Key, int]:
@@ -80,7 +81,7 @@ class Pair:
         self.is_forward: bool = not state["is_back"]
         self.source, self.target = (self.rabbit, self.warren) if self.is_forward else (self.warren, self.rabbit)
         self.progress = Progress("cutover", call.quiet or call.formatter in FOR_MACHINES)
-        self.watchdog = Watchdog(state["max_pause_s"])
+        self.watchdog = Watchdog(max(2 * state["max_pause_s"], MIN_STALL_S))
 
     def create_users(self, administrator: Rabbit | None, needs_rabbitmq: bool) -> None:
         """`administrator` is the operator's login to RabbitMQ, if this command has one."""
@@ -106,6 +107,24 @@ class Pair:
         if self.rabbit.cluster_id() != self.journal.state["cluster_id"]:
             raise Stopped(f"{self.rabbit.api.url} no longer leads to the RabbitMQ of this cut-over; repeat the command with a URL that "
                           "the switch does not change")
+
+    def outages(self, patience_s: float = PROBE_S) -> list[str]:
+        """Names what is down or frozen. Raises Stopped if another command has taken over."""
+        def is_out(api: Api, probe: typing.Callable[[], typing.Any]) -> bool:
+            api.connection.close()  # A request may have been interrupted.
+            try:
+                with Watchdog(patience_s).armed():
+                    return probe() is True
+            except Stopped:
+                raise
+            except (Exception, Stalled) as error:   # A reply that is a refusal, or is not understood, shows a broker that runs.
+                api.connection.close()
+                return bool(error.status >= 500) if isinstance(error, Refused) else isinstance(error, (Failure, Stalled))
+
+        found = [WARREN] if is_out(self.call.api, self.journal.probe) else []
+        if is_out(self.rabbit.api, lambda: self.rabbit.api.get("/api/whoami")):
+            return [*found, RABBITMQ]
+        return [*found, RABBITMQ_NODE] if is_out(self.rabbit.api, self.rabbit.has_outage) else found
 
     def wait(self, pending: typing.Callable[[], list[str]]) -> None:
         """Waits until `pending` describes nothing any more. Raises Stopped if it has had no new result within --timeout."""

@@ -46,7 +46,7 @@ def risks(version: str, has_statistics: bool) -> list[Finding]:
 def examine(rabbit: Rabbit, queues: dict[Key, Item]) -> Verdict:
     """Asks the second sources about `queues`. It takes several seconds, unless all of them are classic queues."""
     before, began = rabbit.totals(), time.monotonic()
-    lengths = {key: _length(rabbit, key) for key, queue in queues.items() if is_stream(queue)}
+    lengths = {key: stream_length(rabbit, key) for key, queue in queues.items() if is_stream(queue)}
     if any(queue.get("type") != "classic" for queue in queues.values()):
         time.sleep(max(began + REPORT_S - time.monotonic(), 0))
     while True:
@@ -96,7 +96,7 @@ def search(warren: Broker, ignored: typing.Container[Key], states: list[str]) ->
     return verdict
 
 
-def _length(rabbit: Rabbit, key: Key) -> int:
+def stream_length(rabbit: Rabbit, key: Key) -> int:
     """Returns the offsets that a stream delivers. A chunk of tracking records has one, and any number of those can follow LAST."""
     with reading(rabbit, key) as reader:
         first = list(reader.chunks(None, 1))

@@ -4,7 +4,7 @@ import contextlib
 import time
 import typing
 
-from ..cli.outcome import Failure, Refused
+from ..cli.outcome import TEMPORARY, Failure, Refused
 from ..migrate import migrate_limits, migrate_link
 from ..migrate.migrate_brokers import Item, Key, is_stream, named, setting_of
 from ..migrate.migrate_findings import CONFLICT, RISK, Finding, refuse, risk
@@ -54,7 +54,7 @@ class Cutover:
         self.pair, self.journal, self.state, self.announce = pair, pair.journal, pair.journal.state, announce
         self.switch = Switch(pair.call, self.state["switch"])
         self.remainder: list[str] = []
-        self.unseen: list[str] = []
+        self.unseen: list[str] = self.state.get("unseen", [])
         self.has_prepared = False   # This command has begun the pause, and so has written all that a reopening needs.
 
     def run(self) -> None:
@@ -79,15 +79,15 @@ class Cutover:
                 self._repeat(step)
 
     def _repeat(self, step: typing.Callable[[], str]) -> None:
-        """The clients may be waiting, so a short outage of a broker must not end the command."""
-        deadline = None
+        """The clients may be waiting, so a short outage must not end the command. No abort can follow the switch, so that waits longer."""
+        deadline, patience_s = None, self.pair.call.timeout if self.state["step"] == SWITCH else min(RETRY_S, self.pair.call.timeout)
         while True:
             try:
                 self.journal.check_owner()
                 self.journal.record(step=step())
                 return
             except Failure as failure:
-                deadline = deadline or time.monotonic() + min(RETRY_S, self.pair.call.timeout)
+                deadline = deadline or time.monotonic() + patience_s
                 if isinstance(failure, Stopped) or (isinstance(failure, Refused) and failure.status < 500) or time.monotonic() > deadline:
                     raise
                 self.pair.progress.show(f"trying again: {failure.text}")
@@ -249,6 +249,12 @@ class Cutover:
         self.journal.record(other_vhosts=fence.other_vhosts(pair))
         return DRAIN if self.remainder else DONE
 
+    def end_without_rabbitmq(self) -> None:
+        """Replaces the step `drain` if RabbitMQ is unavailable, and the operator accepts that."""
+        links.start_on_target(self.pair)
+        self.journal.record(step=DONE, other_vhosts=self.state.get("other_vhosts", []),
+                            unseen=["RabbitMQ is unavailable, and keeps any messages that had not moved"])
+
     # --- the abort ---
 
     def gather(self) -> str:
@@ -280,7 +286,16 @@ class Cutover:
         fence.silence_target(pair)
         if pair.is_forward:
             streams.discard_copies(pair)
+        if not pair.call.option("abort") or "schedule" not in pair.call.option("accept", []):
+            self._keep_for_delayed_messages()
         return ABORTED
+
+    def _keep_for_delayed_messages(self) -> None:
+        """Nothing else would fetch those of the target, once a reversal has ended their drain. The clients need not wait for them."""
+        if self.state.get("target_delays"):
+            self.journal.record(step=RETURN, overtakes=True)
+            raise Stopped(f"the delayed exchanges of {self.pair.target.title} can still have messages. Each --abort returns those that are "
+                          "due; after the longest delay, add --accept schedule", TEMPORARY)
 
     def can_reopen_alone(self) -> bool:
         """Returns True if RabbitMQ can be reopened without Warren, because no shovel there can have taken a message or take one later."""
@@ -288,11 +303,15 @@ class Cutover:
 
     def reopen_alone(self) -> None:
         """The journal in Warren keeps its step, from which the operator can still continue or abort."""
+        store = self.journal.store
         self.pair.rabbit.api.connection.close()     # A request may have been interrupted.
-        self.pair.store = self.journal.store = Recollection(self.journal.store)
-        self.journal.claim()
-        self._open_source()
-        links.restart(self.pair)
+        self.pair.store = self.journal.store = Recollection(store)
+        try:
+            self.journal.claim()
+            self._open_source()
+            links.restart(self.pair)
+        finally:
+            self.pair.store = self.journal.store = store
 
     def _stop_shovels(self) -> None:
         """The drain of other vhosts continues."""
@@ -338,6 +357,7 @@ class Cutover:
         """Removes what the cut-over has created for itself. RabbitMQ may have been stopped. Returns what is left to the operator."""
         pair = self.pair
         self._stop_shovels()
+        fence.forget_copies(pair, pair.target if self.state["step"] == DONE else pair.source)
         advice = []
         if self.state["step"] == DONE:
             fence.seal(pair)

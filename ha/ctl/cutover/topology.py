@@ -22,15 +22,24 @@ class Difference(typing.NamedTuple):
     findings: list[Finding]
 
 
+def _meant(items: list[Item]) -> typing.Iterator[Item]:
+    """Leaves out the limit with which a cut-over has sealed a vhost, and the empty parameter that RabbitMQ keeps after its removal."""
+    for item in items:
+        if item.get("component") != "vhost-limits":
+            yield item
+        elif limits := {name: value for name, value in (item["value"] or {}).items() if (name, value) != ("max-connections", 0)}:
+            yield {**item, "value": limits}
+
+
 def compare(wanted: Item, present: Item, target: str) -> Difference:
     """`wanted` has the source's definitions, and `present` those of the broker with the title `target`."""
     document = {key: wanted[key] for key in migrate_definitions.VERSION_KEYS if key in wanted}
     clashes, replaced, kept, extra = [], [], [], []
     vhosts = {vhost["name"] for vhost in wanted["vhosts"]}
     for kind in definitions.ORDER:
-        known = {entry.key: entry for entry in (Entry(kind, item) for item in present.get(kind) or [])}
+        known = {entry.key: entry for entry in (Entry(kind, item) for item in _meant(present.get(kind) or []))}
         document[kind] = []
-        for entry in (Entry(kind, item) for item in wanted[kind]):
+        for entry in (Entry(kind, item) for item in _meant(wanted[kind])):
             other = known.pop(entry.key, None)
             if other is None:
                 document[kind].append(entry.item)

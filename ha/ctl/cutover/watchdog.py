@@ -13,6 +13,10 @@ class Interrupted(BaseException):
     """The deadline has passed, or a signal has asked the command to exit. No step may take it for the failure of one request."""
 
 
+class Stalled(Interrupted):
+    """The deadline has passed."""
+
+
 def outlive_terminal() -> None:
     """Ignores SIGHUP from now on. A terminal that closes sends it twice, and nobody is left to repeat the command."""
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
@@ -21,8 +25,8 @@ def outlive_terminal() -> None:
 class Watchdog:
     """Only the main thread can use it."""
 
-    def __init__(self, max_pause_s: float) -> None:
-        self.limit_s, self.is_armed = max(2 * max_pause_s, MIN_STALL_S), False
+    def __init__(self, limit_s: float) -> None:
+        self.limit_s, self.is_armed = limit_s, False
         self.waiting: list[str] = []    # describes what the command waits for, if that is not a reply
 
     @contextlib.contextmanager
@@ -50,4 +54,4 @@ class Watchdog:
         outlive_terminal()
         reason = (f"the cut-over has made no progress for {self.limit_s:g} s" if number == signal.SIGALRM else
                   f"the command has received {signal.Signals(number).name}")
-        raise Interrupted("\n  ".join([reason, *self.waiting]))
+        raise (Stalled if number == signal.SIGALRM else Interrupted)("\n  ".join([reason, *self.waiting]))
