@@ -65,6 +65,21 @@ def test_clients_of_all_nodes():
                 (queue["group"], len(queue["consumer_details"])) == (group, 6) for queue in (api.get("/queues/%2F/jobs") for api in apis)))
 
 
+def test_publishers_of_one_exchange():
+    """An exchange counts its own publishes, of open and closed connections on all nodes"""
+    with kit.cluster(nodes=2) as cluster, kit.connected(cluster.nodes[1]) as staying:
+        kit.declare(staying, "jobs")
+        staying.call(1, "queue.bind", queue="jobs", exchange="amq.fanout")
+        with kit.connected(cluster.nodes[0]) as leaving:
+            for connection in staying, leaving:
+                kit.publish(connection, "jobs", kit.numbered(2))
+        with kit.connected(cluster.nodes[1]) as other:
+            kit.publish(other, "jobs", kit.numbered(3), exchange="amq.fanout")
+        for api in map(Api, cluster.nodes):
+            kit.wait_for("the connections have closed", lambda: len(api.get("/connections")) == 1)
+            assert [api.get(f"/exchanges/%2F/amq.{one}")["message_stats"]["publish_in"] for one in ("default", "fanout")] == [4, 3]
+
+
 def test_more_consumers_than_a_request_names(node):
     """A queue shows all its consumers, also if their ports are too many to be sent along"""
     with kit.connected(node, heartbeat=0) as connection:

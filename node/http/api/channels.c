@@ -132,6 +132,16 @@ static bool list_consumers(struct client_rows *c)
     return list_channels_with(c, add_consumers);
 }
 
+static bool has_consumer(const struct session *session, uint64_t queue)
+{
+    struct session_channel_info channel;
+    struct session_consumer_info info;
+    for (uint64_t at = 0; session_next_channel(session, &at, &channel);)
+        for (size_t cursor = 0; session_next_consumer(session, channel.number, &cursor, &info);)
+            if (info.queue == queue) return true;
+    return false;
+}
+
 struct rating {
     const struct stat_query *query;
     struct sink next;
@@ -155,12 +165,12 @@ static void add_with_rates(void *self, json_t *channels)
 
 void channels_here(const struct stat_query *query, struct sink sink)
 {
-    client_walk_list(query, list_channels, (struct sink){add_with_rates, &(struct rating){query, sink}});
+    client_walk_list(query, list_channels, NULL, (struct sink){add_with_rates, &(struct rating){query, sink}});
 }
 
 void consumers_here(const struct stat_query *query, struct sink sink)
 {
-    client_walk_list(query, list_consumers, sink);
+    client_walk_list(query, list_consumers, has_consumer, sink);
     /* The clients of the other two protocols have no channels, and read only streams, whose scopes have no IDs. */
     if (slice_is(query->scope.kind, FLOW_CHANNEL) || query->scope.ids.data) return;
     stream_consumers_here(query, sink);

@@ -102,7 +102,7 @@ static void add_with_rates(void *self, json_t *batch)
 
 void connections_here(const struct stat_query *query, struct sink sink)
 {
-    client_walk_list(query, list_connection, (struct sink){add_with_rates, &(struct rating){query, sink}});
+    client_walk_list(query, list_connection, NULL, (struct sink){add_with_rates, &(struct rating){query, sink}});
 }
 
 void connections_each_seen(struct request *r, const char *member, struct slice text, struct sink sink)

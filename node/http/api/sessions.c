@@ -57,6 +57,6 @@ json_t *sessions_here(struct http *h, struct slice connection)
 {
     json_t *sessions = json_array();
     struct stat_query query = {h, .scope = {slice_str(SCOPE_CONNECTION), .name = connection}};
-    client_walk_list(&query, list_sessions, sink_of_array(sessions));
+    client_walk_list(&query, list_sessions, NULL, sink_of_array(sessions));
     return sessions;
 }

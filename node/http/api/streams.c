@@ -75,14 +75,30 @@ static bool list_readers(struct client_rows *w)
     return true;
 }
 
+static bool has_reader(const struct session *session, uint64_t queue)
+{
+    struct stream_reader_info i;
+    for (size_t cursor = 0; stream_next_reader(session, &cursor, &i);)
+        if (i.queue == queue) return true;
+    return false;
+}
+
+static bool has_publisher(const struct session *session, uint64_t queue)
+{
+    struct stream_publisher_info i;
+    for (size_t cursor = 0; stream_next_publisher(session, &cursor, &i);)
+        if (i.queue == queue) return true;
+    return false;
+}
+
 void stream_readers_here(const struct stat_query *query, struct sink sink)
 {
-    client_walk_list(query, list_readers, sink);
+    client_walk_list(query, list_readers, has_reader, sink);
 }
 
 void stream_publishers_here(const struct stat_query *query, struct sink sink)
 {
-    client_walk_list(query, list_publishers, sink);
+    client_walk_list(query, list_publishers, has_publisher, sink);
 }
 
 static void add_as_consumers(void *self, json_t *all)

@@ -35,7 +35,7 @@ bool scrape_streams(struct scrape *s, struct exposition *e)
     struct label label = {.scrape = s};
     uint64_t highest = 0;
     if (!scrape_figure(s, e, &lag, sizeof lag, 1)) return false;
-    log_uses_open(&uses, s->http);
+    log_uses_open(&uses, s->http, NULL);
     log_uses_find_ends(&uses, s->http);
     for (size_t i = 0; i < uses.count; i++) {
         uint64_t behind = log_use_lag(&uses.items[i]);

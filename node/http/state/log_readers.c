@@ -94,22 +94,29 @@ uint64_t log_use_lag(const struct log_use *u)
     return u->end != UINT64_MAX ? log_lag(u->unreadable, u->next, u->end) : 0;
 }
 
-static void add(void *u, uint64_t queue, uint64_t next)
+struct gathering {
+    struct log_uses *uses;
+    const struct map_u64 *wanted;
+};
+
+static void add(void *arg, uint64_t queue, uint64_t next)
 {
-    struct log_use *use = log_use_of(u, queue);
+    const struct gathering *g = arg;
+    if (g->wanted && !map_u64_get(g->wanted, queue)) return;
+    struct log_use *use = log_use_of(g->uses, queue);
     use->readers++;
     if (next < use->next) use->next = next;
 }
 
-static void add_shard(struct shard *s, void *uses)
+static void add_shard(struct shard *s, void *gathering)
 {
-    readers_list(shard_broker(s), add, uses);
+    readers_list(shard_broker(s), add, gathering);
 }
 
-void log_uses_open(struct log_uses *u, struct http *h)
+void log_uses_open(struct log_uses *u, struct http *h, const struct map_u64 *wanted)
 {
     *u = (struct log_uses){0};
-    each_shard(h, add_shard, u);
+    each_shard(h, add_shard, &(struct gathering){u, wanted});
 }
 
 /* Each shard knows the replicas of its groups. */

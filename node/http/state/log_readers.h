@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/map.h"
+
 struct http;
 struct queue_machine;
 
@@ -23,7 +25,8 @@ struct log_uses {
     size_t count, capacity;
 };
 
-void log_uses_open(struct log_uses *u, struct http *h); /* of all logs that are read here, without `end` */
+/* Of the logs that are read here, without `end`. Unless `wanted` is NULL, only of those whose IDs it has. */
+void log_uses_open(struct log_uses *u, struct http *h, const struct map_u64 *wanted);
 void log_uses_close(struct log_uses *u);
 void log_uses_find_ends(struct log_uses *u, struct http *h); /* of the queues in there, which may come from anywhere */
 /* The one of this queue, made if need be. */

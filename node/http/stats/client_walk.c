@@ -9,11 +9,15 @@
 #include "node/queue/port/session_search.h"
 #include "node/runtime/shard/connection_lookup.h"
 
-enum { CANDIDATES_MAX = 4 * HTTP_SLICE }; /* A shard takes so many connections from an index in one call. */
+/* In one call, a shard takes so many connections from an index, and tests so many. */
+enum { CANDIDATES_MAX = 4 * HTTP_SLICE, TESTS_MAX = 32 * HTTP_SLICE };
 
-/* The position on one shard. Set `scope`, and zero the rest. */
+/* The position on one shard. Set the first one or two members, and zero the rest. */
 struct cursor {
     const struct stat_scope *scope;
+    client_test *uses_queue;
+    uint64_t queue;
+    size_t tests;
     bool has_begun, is_indexed;
     uint64_t *names; /* The hashes of the candidates' names, which stay valid while connections come and go. */
     size_t count, capacity, at;
@@ -69,6 +73,23 @@ static bool add_session(void *cursor, const struct session *session)
     return !session || add_name(cursor, shard_session_name_hash(session));
 }
 
+static bool has_published(const struct session *session, struct slice exchange)
+{
+    struct session_exchange_info info;
+    for (uint64_t at = 0; session_next_exchange(session, &at, &info);)
+        if (slice_equal(info.name, exchange)) return true;
+    return false;
+}
+
+static bool add_session_of_vhost(void *cursor, const struct session *session)
+{
+    struct cursor *c = cursor;
+    if (++c->tests > TESTS_MAX) return false;
+    if (c->queue && c->uses_queue && !c->uses_queue(session, c->queue)) return true;
+    if (slice_is(c->scope->kind, FLOW_EXCHANGE) && !has_published(session, c->scope->name)) return true;
+    return add_session(c, session);
+}
+
 static bool add_by_ids(struct cursor *c, const struct broker *b)
 {
     bool by_owner = slice_is(c->scope->kind, SCOPE_OWNERS);
@@ -88,7 +109,7 @@ static bool find_candidates(struct cursor *c, const struct broker *b)
     if (connection_of(scope).data) return add_name(c, hash_slice(connection_of(scope)));
     if (scope->ids.data) return add_by_ids(c, b);
     if (slice_is(scope->kind, SCOPE_USER)) return session_search_by_name(b, CONNECTION_BY_USER, scope->name, add_session, c);
-    return scope->vhost.data && session_search_by_name(b, CONNECTION_BY_VHOST, scope->vhost, add_session, c);
+    return scope->vhost.data && session_search_by_name(b, CONNECTION_BY_VHOST, scope->vhost, add_session_of_vhost, c);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -155,7 +176,7 @@ static void list_slice(struct shard *s, void *arg)
 {
     struct listing_walk *w = arg;
     struct client_rows *c = &w->rows;
-    c->queue = queue_of(s, w->cursor.scope);
+    c->queue = w->cursor.queue = queue_of(s, w->cursor.scope);
     for (unsigned i = 0; i < HTTP_SLICE && !client_rows_are_full(c); i++) {
         w->has_more = next_candidate(s, &w->cursor, &c->connection);
         if (!w->has_more) return;
@@ -164,11 +185,12 @@ static void list_slice(struct shard *s, void *arg)
     }
 }
 
-void client_walk_list(const struct stat_query *query, client_lister *list, struct sink sink)
+void client_walk_list(const struct stat_query *query, client_lister *list, client_test *uses_queue, struct sink sink)
 {
     struct node *node = query->http->params.node;
     for (uint16_t i = 0; i < node_settings(node)->shard_count; i++) {
-        struct listing_walk w = {{&query->scope}, list, {node_shard(node, i), .channel = channel_of(&query->scope)}, .has_more = true};
+        struct listing_walk w = {{&query->scope, uses_queue}, list, .has_more = true};
+        w.rows = (struct client_rows){node_shard(node, i), .channel = channel_of(&query->scope)};
         while (w.has_more) {
             w.rows.rows = json_array();
             shard_call_any(w.rows.shard, list_slice, &w);

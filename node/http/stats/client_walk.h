@@ -1,7 +1,8 @@
 /* Walks those client connections of this node that a scope (stat_table.h) concerns, in slices that do not hold up their shard.
  *
- * Indexes find them by a connection's or a channel's name, by a user, by a vhost, and by the scope's IDs. If an index has very
- * many, the walk passes over all connections and compares their names instead.
+ * Indexes find them by a connection's or a channel's name, by a user, by a vhost, and by the scope's IDs. The clients of an
+ * exchange or a stream have no index, because it would make each connection larger; a cheap test picks them from those of the
+ * vhost. If there are very many candidates, the walk passes over all connections instead.
  *
  * Thread: a request's, the sampler's, or the one for peers. Visitors run on the shards. */
 #ifndef WARREN_NODE_HTTP_STATS_CLIENT_WALK_H
@@ -32,8 +33,11 @@ struct client_rows {
 /* Returns false if it has stopped because client_rows_are_full(). It is then called again, unless the connection has closed. */
 typedef bool client_lister(struct client_rows *c);
 
-/* Passes the rows that `list` makes of each connection to `sink`. */
-void client_walk_list(const struct stat_query *query, client_lister *list, struct sink sink);
+/* Returns false if the lister would find nothing of this queue in the session. */
+typedef bool client_test(const struct session *session, uint64_t queue);
+
+/* Passes the rows that `list` makes of each connection to `sink`. `uses_queue` may be NULL. */
+void client_walk_list(const struct stat_query *query, client_lister *list, client_test *uses_queue, struct sink sink);
 
 static inline bool client_rows_are_full(const struct client_rows *c)
 {

@@ -4,6 +4,7 @@
 
 #include "node/formats/json/json_amqp.h"
 #include "node/http/stats/client_walk.h"
+#include "node/runtime/shard/exchange_lookup.h"
 #include "router/route.h"
 #include "router/vhost_objects.h"
 
@@ -45,9 +46,13 @@ static void add_open(struct shard *s, const struct shard_connection_info *c, voi
 
 static void add_closed(struct shard *s, void *arg)
 {
-    struct slice vhost;
+    const struct gathering *g = arg;
+    struct slice vhost = g->query->scope.vhost, name = g->query->scope.name;
     struct session_exchange_info info;
-    for (size_t at = 0; shard_next_closed_exchange(s, &at, &vhost, &info);) add(arg, vhost, &info);
+    if (!vhost.data || !name.data)
+        for (size_t at = 0; shard_next_closed_exchange(s, &at, &vhost, &info);) add(arg, vhost, &info);
+    else if (shard_find_closed_exchange(s, vhost, name, &info))
+        add(arg, vhost, &info);
 }
 
 static void gather(void *arg)

@@ -57,6 +57,7 @@ static void count_shard(struct shard *s, void *arg)
     const struct backend_reads *reads;
     uint64_t id;
     for (size_t cursor = 0; (reads = read_counts_next(b, &cursor, &id));) {
+        if (!wants_kind(g->query, READS_OF_VHOST) && !wants_stream(g, id)) continue;
         const struct queue_record *stream = topology_queue_by_id(broker_topology(b), id);
         if (!stream) continue;
         struct stats stats = {0};
@@ -101,11 +102,10 @@ static void put_readers(const struct stat_query *query, struct sink sink)
     struct gathering g;
     struct log_uses uses;
     gathering_open(&g, query);
-    log_uses_open(&uses, query->http);
+    log_uses_open(&uses, query->http, query->scope.name.data ? &g.ids : NULL);
     for (size_t i = 0; i < uses.count; i++) {
         const struct log_use *use = &uses.items[i];
         char id[ID_SIZE];
-        if (!wants_stream(&g, use->queue)) continue;
         snprintf(id, sizeof id, "%" PRIu64, use->queue);
         stream_readers_put(sink, id, node_settings(query->http->params.node)->name, use->readers, use->next);
     }

@@ -1,4 +1,5 @@
 /* What connections published to each exchange, kept when they go: counters of exchanges only rise. */
+#include "node/runtime/shard/exchange_lookup.h"
 #include "node/runtime/shard/shard_internal.h"
 
 enum {
@@ -15,12 +16,18 @@ struct closed_exchange {
     uint8_t key[]; /* vhost, zero, name */
 };
 
-static struct closed_exchange *find(struct shard *s, struct slice vhost, struct slice name)
+static struct buf key_of(struct slice vhost, struct slice name)
 {
     struct buf key = {0};
     buf_put_slice(&key, vhost);
     buf_put_u8(&key, 0);
     buf_put_slice(&key, name);
+    return key;
+}
+
+static struct closed_exchange *find(struct shard *s, struct slice vhost, struct slice name)
+{
+    struct buf key = key_of(vhost, name);
     struct closed_exchange *x = map_str_get(&s->closed_exchanges, buf_slice(&key));
     if (!x && s->closed_exchanges.count < EXCHANGES_MAX) {
         x = mem_zalloc(sizeof *x + key.size);
@@ -69,6 +76,15 @@ bool shard_next_closed_exchange(const struct shard *s, size_t *cursor, struct sl
     *info = (struct session_exchange_info){slice_of(x->key + x->vhost_size + 1, x->name_size), x->counts, x->routed,
                                            x->routed_count};
     return true;
+}
+
+bool shard_find_closed_exchange(const struct shard *s, struct slice vhost, struct slice name, struct session_exchange_info *info)
+{
+    struct buf key = key_of(vhost, name);
+    const struct closed_exchange *x = map_str_get(&s->closed_exchanges, buf_slice(&key));
+    buf_close(&key);
+    if (x) *info = (struct session_exchange_info){name, x->counts, x->routed, x->routed_count};
+    return x != NULL;
 }
 
 void exchanges_close(struct shard *s)
