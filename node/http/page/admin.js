@@ -1,7 +1,10 @@
 // Users, virtual hosts, policies, limits, cluster.
 import {call, path, tryGet} from "./api.js";
 import {audit} from "./audit.js";
-import {button, count, facts, form, h, plain, readArguments, table, tags, yes} from "./dom.js";
+import {button} from "./actions.js";
+import {count, facts, h, plain, table, tags, yes} from "./dom.js";
+import {form} from "./forms.js";
+import {readArguments} from "./values.js";
 import {vhostNames} from "./exchanges.js";
 import {defaultVhost, inVhost} from "./vhost.js";
 

@@ -1,4 +1,5 @@
 // Calls of the HTTP API. The credentials live in this tab only, and go into the Authorization header, never into a cookie.
+import {formatJson, parseJson} from "./json.js";
 import {accessToken, forgetToken, hasToken} from "./sign_on.js";
 
 const KEY = "warren.credentials";
@@ -23,7 +24,8 @@ export function signIn(user, password) {
     sessionStorage.setItem(KEY, btoa(utf8));
 }
 
-export async function call(method, path, body, headers = {}, reviver = undefined) {
+/** Sends `body` as JSON; a string is JSON already. Returns the reply as `parse` reads it, or throws Refused. */
+export async function call(method, path, body, headers = {}, parse = parseJson) {
     let response;
     try {
         response = await fetch(`api/${path}`, {
@@ -35,7 +37,7 @@ export async function call(method, path, body, headers = {}, reviver = undefined
                 ...(body === undefined ? {} : {"Content-Type": "application/json"}),
                 ...headers,
             },
-            body: body === undefined ? undefined : JSON.stringify(body),
+            body: typeof body === "string" ? body : formatJson(body),
         });
     } catch {
         throw new Refused(0, "Cannot reach the node. Check that it is running and that your network connection works.");
@@ -43,7 +45,7 @@ export async function call(method, path, body, headers = {}, reviver = undefined
     const text = await response.text();
     let value;
     try {
-        value = text ? JSON.parse(text, reviver) : undefined;
+        value = text ? (response.ok ? parse : parseJson)(text) : undefined;
     } catch {
         value = text;
     }

@@ -1,4 +1,5 @@
-// Building blocks of the page: elements, numbers, tables, forms. Everything a broker says is put in as text, never as HTML.
+// Building blocks of the page: elements, numbers, tables. Everything a broker says is put in as text, never as HTML.
+import {formatJson} from "./json.js";
 
 export function h(tag, properties = {}, ...children) {
     const svg = ["svg", "path", "line", "text"].includes(tag);
@@ -40,21 +41,22 @@ export function inBackground(key, build) {
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 
 export function bytes(value) {
+    if (typeof value === "bigint") return bytes(Number(value));
     if (typeof value !== "number") return "–";
     let at = 0;
     while (value >= 1024 && at < UNITS.length - 1) ((value /= 1024), at++);
     return `${at && value < 100 ? value.toFixed(1) : Math.round(value)} ${UNITS[at]}`;
 }
 
-export const count = value => (typeof value === "number" ? value.toLocaleString("en-US") : "–");
+export const count = value => (["number", "bigint"].includes(typeof value) ? value.toLocaleString("en-US") : "–");
 export const rate = details =>
     details && typeof details.rate === "number"
         ? `${details.rate > 0 && details.rate < 10 ? details.rate.toFixed(1) : count(Math.round(details.rate))}/s`
         : "";
-export const when = milliseconds => (milliseconds ? new Date(milliseconds).toLocaleString("sv") : "–");
+export const when = milliseconds => (milliseconds ? new Date(Number(milliseconds)).toLocaleString("sv") : "–");
 
 export function duration(milliseconds) {
-    const seconds = Math.floor((milliseconds || 0) / 1000);
+    const seconds = Math.floor(Number(milliseconds || 0) / 1000);
     const [d, hours, m] = [Math.floor(seconds / 86400), Math.floor(seconds / 3600) % 24, Math.floor(seconds / 60) % 60];
     return d ? `${d} d ${hours} h` : hours ? `${hours} h ${m} min` : m ? `${m} min ${seconds % 60} s` : `${seconds} s`;
 }
@@ -62,7 +64,7 @@ export function duration(milliseconds) {
 export const yes = (value, word = "yes") => (value ? word : "");
 export const tags = words => words.filter(Boolean).map(word => h("span", {className: "tag"}, word));
 export const plain = value =>
-    typeof value === "object" && value !== null ? JSON.stringify(value) : String(value ?? "");
+    typeof value === "object" && value !== null ? formatJson(value) : String(value ?? "");
 
 export function facts(object) {
     return h(
@@ -143,105 +145,4 @@ export function sorted(rows, order) {
                 : String(left).localeCompare(String(right)))
         );
     });
-}
-
-// --- forms ---
-
-let controlsMade = 0; // for ids, which tie a label to its control
-
-// `fields`: [{name, label, type, value, options, hint}]; `send(values)` may throw; its message is shown.
-export function form(title, fields, word, send, danger) {
-    const said = h("div", {role: "status"});
-    const controls = fields.map(field => {
-        const common = {
-            name: field.name,
-            value: field.value ?? "",
-            placeholder: field.hint ?? "",
-            required: Boolean(field.required),
-        };
-        if (field.options) {
-            const pairs = field.options.map(option => (Array.isArray(option) ? option : [option, option]));
-            const select = h("select", {name: field.name}, pairs.map(([value, word]) => h("option", {value}, word)));
-            if (pairs.some(([value]) => value === field.value)) select.value = field.value;
-            return select;
-        }
-        if (field.type === "lines") return h("textarea", common);
-        if (field.type === "check") return h("input", {type: "checkbox", name: field.name, checked: field.value});
-        return h("input", {type: field.type ?? "text", ...common});
-    });
-    const element = h(
-        "form",
-        {
-            className: "grid",
-            onsubmit: async event => {
-                event.preventDefault();
-                const values = Object.fromEntries(
-                    fields.map((field, at) => [
-                        field.name,
-                        field.type === "check" ? controls[at].checked : controls[at].value,
-                    ]),
-                );
-                try {
-                    const answer = await send(values);
-                    put(said, h("div", {className: "said good"}, answer instanceof Node ? answer : answer || "Done."));
-                    event.target.ownerDocument.activeElement?.blur();
-                    document.dispatchEvent(new Event("changed")); // the rest of the view shows it
-                } catch (error) {
-                    put(said, h("div", {className: "said bad"}, error.message));
-                }
-            },
-        },
-        fields.map((field, at) => {
-            controls[at].id = `field-${++controlsMade}`;
-            return [h("label", {htmlFor: controls[at].id}, field.label ?? field.name), controls[at]];
-        }),
-        h("div", {className: "send"}, h("button", {className: danger ? "danger" : ""}, word)),
-    );
-    return h("details", {"data-keep": title}, h("summary", {}, title), element, said);
-}
-
-/** Puts a warning above the fields of what form() has returned. */
-export function withWarning(text, element) {
-    element.firstChild.after(h("p", {className: "warn"}, text));
-    return element;
-}
-
-// `name=value` lines as an object; numbers, true and false have their types, {...} and [...] are JSON.
-export function readArguments(text) {
-    const object = {};
-    for (const line of text
-        .split("\n")
-        .map(l => l.trim())
-        .filter(Boolean)) {
-        const at = line.indexOf("=");
-        if (at < 1) throw new Error(`Invalid line "${line}". Write each entry as name=value.`);
-        const value = line.slice(at + 1).trim();
-        const typed = /^(-?\d+|true|false|[[{].*|".*")$/.test(value);
-        const wouldBeRounded = /^-?\d+$/.test(value) && !Number.isSafeInteger(Number(value));
-        if (wouldBeRounded && !JSON.rawJSON) throw new Error(`This browser cannot send the number ${value} exactly. Use warrenctl.`);
-        object[line.slice(0, at).trim()] = wouldBeRounded ? JSON.rawJSON(value) : typed ? JSON.parse(value) : value;
-    }
-    return object;
-}
-
-export function button(word, action, danger, question) {
-    return h(
-        "button",
-        {
-            type: "button",
-            className: danger ? "danger" : "",
-            onclick: async event => {
-                if (question && !confirm(question)) return;
-                event.target.disabled = true;
-                try {
-                    await action();
-                } catch (error) {
-                    alert(error.message);
-                } finally {
-                    event.target.disabled = false;
-                }
-            },
-        },
-        word,
-    );
 }

@@ -1,7 +1,8 @@
 // Drills: their reports, which `warrenctl drill --share` leaves with the cluster.
 import {call, path, tryGet} from "./api.js";
 import {timeChart} from "./chart.js";
-import {button, card, count, facts, h, plain, table, when} from "./dom.js";
+import {button} from "./actions.js";
+import {card, count, facts, h, plain, table, when} from "./dom.js";
 
 const verdict = report =>
     report.broken_promises.length

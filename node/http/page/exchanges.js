@@ -1,7 +1,10 @@
 // Exchanges: the list, one with its bindings, publish, delete.
 import {bindingChecks, checkPermissions, resourceChecks, unavailable} from "./access.js";
 import {call, get, path, tryGet} from "./api.js";
-import {button, count, duration, facts, form, h, plain, rate, readArguments, table, tags} from "./dom.js";
+import {button} from "./actions.js";
+import {count, duration, facts, h, plain, rate, table, tags} from "./dom.js";
+import {form} from "./forms.js";
+import {readArguments} from "./values.js";
 import {paged} from "./paging.js";
 import {defaultVhost, listPath} from "./vhost.js";
 

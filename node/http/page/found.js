@@ -1,7 +1,8 @@
 // A message that a search has found: its state, and the actions on it.
 import {checkPermissions} from "./access.js";
 import {call, path} from "./api.js";
-import {button, bytes, count, h, plain, put, when} from "./dom.js";
+import {button} from "./actions.js";
+import {bytes, count, h, plain, put, when} from "./dom.js";
 import {exchangeLink, queueLink} from "./exchanges.js";
 import {inspect, messageView} from "./message.js";
 import {runSteps} from "./progress.js";

@@ -1,6 +1,7 @@
 // Damage, repairs and scrubbing of a node. A node that is down has no `integrity`.
 import {call} from "./api.js";
-import {button, bytes, count, duration, facts, h} from "./dom.js";
+import {button} from "./actions.js";
+import {bytes, count, duration, facts, h} from "./dom.js";
 
 const plural = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 const marked = (level, isMarked, text) => h("span", {className: isMarked ? level : ""}, text);

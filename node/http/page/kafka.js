@@ -1,6 +1,7 @@
 // Kafka's consumer groups with their members, offsets and lag.
 import {call, get, path} from "./api.js";
-import {button, card, count, facts, h, inBackground, table} from "./dom.js";
+import {button} from "./actions.js";
+import {card, count, facts, h, inBackground, table} from "./dom.js";
 import {groupLink, groupState, kafkaDetails, kafkaList, topicLink} from "./kafka_common.js";
 import {resetForm} from "./kafka_reset.js";
 import {behind} from "./log.js";

@@ -1,6 +1,8 @@
 // The form that resets a consumer group's offsets. It shows a preview first.
 import {call, get} from "./api.js";
-import {button, count, form, h, put, when} from "./dom.js";
+import {button} from "./actions.js";
+import {count, h, put, when} from "./dom.js";
+import {form} from "./forms.js";
 import {withTimeZone} from "./kafka_common.js";
 import {pagedRows} from "./paging.js";
 

@@ -1,6 +1,7 @@
 // Kafka's open transactions, which hold up the readers of their partitions.
 import {call, path} from "./api.js";
-import {button, count, duration, h} from "./dom.js";
+import {button} from "./actions.js";
+import {count, duration, h} from "./dom.js";
 import {kafkaList} from "./kafka_common.js";
 import {paged} from "./paging.js";
 

@@ -10,16 +10,12 @@ const DELIVERY_MODES = {1: "transient", 2: "persistent"};
 const exchangeName = name => (name === "" ? "(AMQP default)" : plain(name));
 const dateOf = seconds => (Number.isInteger(seconds) && seconds > 0 && seconds < TIMESTAMP_MAX_S ? when(seconds * 1000) : "");
 
-/** Keeps the digits of a 64-bit header, which a JavaScript number would round. */
-const keepLargeIntegers = (key, value, context) =>
-    Number.isInteger(value) && !Number.isSafeInteger(value) && JSON.rawJSON ? JSON.rawJSON(context.source) : value;
-
 /** Gets messages from the queue with the API path `place`. */
 export const getMessages = (place, request) =>
-    call("POST", `${place}/get`, {...request, truncate: PAYLOAD_BYTES_MAX}, {}, keepLargeIntegers);
+    call("POST", `${place}/get`, {...request, truncate: PAYLOAD_BYTES_MAX});
 
 /** Sends one request to a route that browses, searches or traces. */
-export const inspect = (route, request) => call("POST", route, request, {}, keepLargeIntegers);
+export const inspect = (route, request) => call("POST", route, request);
 
 /** Returns the element for one message of the API. `stateFacts` are further rows for its first table. */
 export function messageView(message, stateFacts = {}) {

@@ -1,7 +1,8 @@
 // The MQTT tab: sessions with their subscriptions, and the retained messages of one virtual host.
 import {unavailable} from "./access.js";
 import {call, get, path} from "./api.js";
-import {button, bytes, count, duration, h, table, tags} from "./dom.js";
+import {button} from "./actions.js";
+import {bytes, count, duration, h, table, tags} from "./dom.js";
 import {vhostNames} from "./exchanges.js";
 import {paged} from "./paging.js";
 import {formatPayload} from "./payload.js";

@@ -1,7 +1,8 @@
 // One node: how it is and was, what an operator does with it, the replicas that come and go, and the end of its log.
 import {call, tryGet} from "./api.js";
 import {timeChart} from "./chart.js";
-import {button, bytes, card, count, duration, facts, h, rate, table} from "./dom.js";
+import {button} from "./actions.js";
+import {bytes, card, count, duration, facts, h, rate, table} from "./dom.js";
 import {events, happenings, history, perSecond, rangePicker} from "./history.js";
 import {integrityPanel} from "./integrity.js";
 import {memoryPanels} from "./memory.js";

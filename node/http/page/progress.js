@@ -1,5 +1,6 @@
 // Runs work that takes many requests, with a progress bar and a stop button.
-import {button, h, put} from "./dom.js";
+import {button} from "./actions.js";
+import {h, put} from "./dom.js";
 
 /**
  * Calls `step` until it returns {isLast: true}, the user stops it, or `place` leaves the page. Each step also returns

@@ -1,21 +1,10 @@
 // Queues: the list, and one with its charts, replicas, consumers, bindings, publish, get, purge, delete.
 import {bindingChecks, checkPermissions, resourceChecks, unavailable} from "./access.js";
 import {call, path, tryGet} from "./api.js";
-import {
-    bytes,
-    button,
-    card,
-    count,
-    facts,
-    form,
-    h,
-    plain,
-    rate,
-    readArguments,
-    table,
-    when,
-    withWarning,
-} from "./dom.js";
+import {button} from "./actions.js";
+import {bytes, card, count, facts, h, plain, rate, table, when} from "./dom.js";
+import {form, withWarning} from "./forms.js";
+import {readArguments} from "./values.js";
 import {bindingTable, features, publishForm, queueLink, vhostNames} from "./exchanges.js";
 import {fairKeys} from "./fair.js";
 import {timeChart} from "./chart.js";

@@ -1,6 +1,8 @@
 // The form that copies a stream's messages, or those that a queue retains, into another queue.
 import {call} from "./api.js";
-import {count, form, h, readArguments} from "./dom.js";
+import {count, h} from "./dom.js";
+import {form} from "./forms.js";
+import {readArguments} from "./values.js";
 import {runResumable} from "./progress.js";
 
 const POSITION_HINT = "An offset, an age such as 2h, or 2026-08-31T12:00:00Z";

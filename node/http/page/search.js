@@ -1,5 +1,6 @@
 // Browsing and searching: the form, and the list of results. Neither changes a queue.
-import {button, count, h, put} from "./dom.js";
+import {button} from "./actions.js";
+import {count, h, put} from "./dom.js";
 import {foundMessages} from "./found.js";
 import {inspect} from "./message.js";
 import {runResumable} from "./progress.js";
