@@ -2,7 +2,8 @@
 import {call, path, tryGet} from "./api.js";
 import {audit} from "./audit.js";
 import {button} from "./actions.js";
-import {count, facts, h, plain, table, tags, yes} from "./dom.js";
+import {count, facts, h, plain, tags, yes} from "./dom.js";
+import {table} from "./table.js";
 import {form} from "./forms.js";
 import {readArguments} from "./values.js";
 import {vhostNames} from "./exchanges.js";

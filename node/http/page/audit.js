@@ -1,6 +1,7 @@
 // The audit trail: who changed what, on all nodes.
 import {tryGet} from "./api.js";
-import {h, plain, table, when} from "./dom.js";
+import {h, plain, when} from "./dom.js";
+import {table} from "./table.js";
 
 const SHOWN_MAX = 200;
 

@@ -1,6 +1,7 @@
 // Which queue or connection is to blame: the few that stand out, with the reason in words.
 import {tryGet} from "./api.js";
-import {bytes, count, h, rate, table} from "./dom.js";
+import {bytes, count, h, rate} from "./dom.js";
+import {table} from "./table.js";
 import {queueLink} from "./exchanges.js";
 import {isLog} from "./log.js";
 

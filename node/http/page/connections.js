@@ -1,7 +1,8 @@
 // Connections and channels.
 import {call, get, path, tryGet} from "./api.js";
 import {button} from "./actions.js";
-import {bytes, count, facts, h, plain, rate, table, tags, when} from "./dom.js";
+import {bytes, count, facts, h, plain, rate, tags, when} from "./dom.js";
+import {table} from "./table.js";
 import {paged} from "./paging.js";
 
 const link = name => h("a", {href: `#/connection/${encodeURIComponent(name)}`}, name);

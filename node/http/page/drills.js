@@ -2,7 +2,8 @@
 import {call, path, tryGet} from "./api.js";
 import {timeChart} from "./chart.js";
 import {button} from "./actions.js";
-import {card, count, facts, h, plain, table, when} from "./dom.js";
+import {card, count, facts, h, plain, when} from "./dom.js";
+import {table} from "./table.js";
 
 const verdict = report =>
     report.broken_promises.length

@@ -2,7 +2,8 @@
 import {bindingChecks, checkPermissions, resourceChecks, unavailable} from "./access.js";
 import {call, get, path, tryGet} from "./api.js";
 import {button} from "./actions.js";
-import {count, duration, facts, h, plain, rate, table, tags} from "./dom.js";
+import {count, duration, facts, h, plain, rate, tags} from "./dom.js";
+import {table} from "./table.js";
 import {form} from "./forms.js";
 import {readArguments} from "./values.js";
 import {paged} from "./paging.js";

@@ -1,5 +1,6 @@
 // The keys with the largest backlogs in a queue with fair-key: the API's "fair_keys".
-import {bytes, count, h, table} from "./dom.js";
+import {bytes, count, h} from "./dom.js";
+import {table} from "./table.js";
 
 const NOTES = {no_key: "without the header", earlier: "queued before fair-key was set", shared: " and other keys"};
 

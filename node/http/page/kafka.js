@@ -1,7 +1,8 @@
 // Kafka's consumer groups with their members, offsets and lag.
 import {call, get, path} from "./api.js";
 import {button} from "./actions.js";
-import {card, count, facts, h, inBackground, table} from "./dom.js";
+import {card, count, facts, h, inBackground} from "./dom.js";
+import {table} from "./table.js";
 import {groupLink, groupState, kafkaDetails, kafkaList, topicLink} from "./kafka_common.js";
 import {resetForm} from "./kafka_reset.js";
 import {behind} from "./log.js";

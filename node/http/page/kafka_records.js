@@ -1,6 +1,7 @@
 // Browses the records of a partition. Reading them changes nothing.
 import {get, path} from "./api.js";
-import {bytes, count, h, table, when} from "./dom.js";
+import {bytes, count, h, when} from "./dom.js";
+import {table} from "./table.js";
 import {kafkaDetails, topicLink, withTimeZone} from "./kafka_common.js";
 import {formatPayload} from "./payload.js";
 

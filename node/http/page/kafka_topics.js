@@ -1,6 +1,7 @@
 // Kafka's topics: the list, and one with its partitions, replicas, consumer groups and settings.
 import {get, path} from "./api.js";
-import {bytes, card, count, duration, facts, h, plain, table, when} from "./dom.js";
+import {bytes, card, count, duration, facts, h, plain, when} from "./dom.js";
+import {table} from "./table.js";
 import {groupsOfTopic} from "./kafka.js";
 import {kafkaDetails, kafkaList, topicLink} from "./kafka_common.js";
 import {paged, pagedBy} from "./paging.js";

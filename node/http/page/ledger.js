@@ -1,5 +1,6 @@
 // What became of the messages of a queue or of the cluster: the API's "ledger". It is absent below feature level 5.
-import {card, count, h, table} from "./dom.js";
+import {card, count, h} from "./dom.js";
+import {table} from "./table.js";
 
 const MEANINGS = {
     acked : "Acknowledged by a consumer",

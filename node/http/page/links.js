@@ -1,7 +1,8 @@
 // Shovels and federation links: state first, with what keeps one from running.
 import {call, path, tryGet} from "./api.js";
 import {button} from "./actions.js";
-import {count, h, plain, table} from "./dom.js";
+import {count, h, plain} from "./dom.js";
+import {table} from "./table.js";
 import {form} from "./forms.js";
 import {vhostNames} from "./exchanges.js";
 import {defaultVhost, inVhost} from "./vhost.js";

@@ -1,6 +1,7 @@
 // Log queues (streams): what they keep, who reads them and how far behind, and reading from an offset.
 import {call, path, tryGet} from "./api.js";
-import {bytes, card, count, duration, h, plain, table} from "./dom.js";
+import {bytes, card, count, duration, h, plain} from "./dom.js";
+import {table} from "./table.js";
 import {form, withWarning} from "./forms.js";
 import {getMessages, messageView} from "./message.js";
 

@@ -1,5 +1,6 @@
 // A node's memory by purpose, and the connections, queues, vhosts and users that hold most of it.
-import {bytes, count, h, table} from "./dom.js";
+import {bytes, count, h} from "./dom.js";
+import {table} from "./table.js";
 import {queueLink} from "./exchanges.js";
 
 const PURPOSES = {

@@ -1,6 +1,7 @@
 // Shows one message: its routing, properties, headers, dead-letter history and body.
 import {call} from "./api.js";
-import {bytes, count, facts, h, plain, table, when} from "./dom.js";
+import {bytes, count, facts, h, plain, when} from "./dom.js";
+import {table} from "./table.js";
 import {formatPayload} from "./payload.js";
 
 const PAYLOAD_BYTES_MAX = 50000;

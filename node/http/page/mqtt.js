@@ -2,7 +2,8 @@
 import {unavailable} from "./access.js";
 import {call, get, path} from "./api.js";
 import {button} from "./actions.js";
-import {bytes, count, duration, h, table, tags} from "./dom.js";
+import {bytes, count, duration, h, tags} from "./dom.js";
+import {table} from "./table.js";
 import {vhostNames} from "./exchanges.js";
 import {paged} from "./paging.js";
 import {formatPayload} from "./payload.js";

@@ -2,7 +2,8 @@
 import {call, tryGet} from "./api.js";
 import {timeChart} from "./chart.js";
 import {button} from "./actions.js";
-import {bytes, card, count, duration, facts, h, rate, table} from "./dom.js";
+import {bytes, card, count, duration, facts, h, rate} from "./dom.js";
+import {table} from "./table.js";
 import {events, happenings, history, perSecond, rangePicker} from "./history.js";
 import {integrityPanel} from "./integrity.js";
 import {memoryPanels} from "./memory.js";

@@ -1,6 +1,7 @@
 // A list that the broker filters, sorts and cuts into pages (20,000 queues never travel at once).
 import {Refused, tryGet} from "./api.js";
-import {count, h, sorted, table} from "./dom.js";
+import {count, h} from "./dom.js";
+import {sorted, table} from "./table.js";
 import {listPath} from "./vhost.js";
 
 const SIZE = 100;

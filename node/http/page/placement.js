@@ -1,6 +1,7 @@
 // The overview's tables of what each node and Raft group stores and writes, and of the moves that are planned.
 import {tryGet} from "./api.js";
-import {bytes, count, duration, h, table} from "./dom.js";
+import {bytes, count, duration, h} from "./dom.js";
+import {table} from "./table.js";
 
 const REASONS = {
     stalled: "An earlier move made no progress",

@@ -2,7 +2,8 @@
 import {bindingChecks, checkPermissions, resourceChecks, unavailable} from "./access.js";
 import {call, path, tryGet} from "./api.js";
 import {button} from "./actions.js";
-import {bytes, card, count, facts, h, plain, rate, table, when} from "./dom.js";
+import {bytes, card, count, facts, h, plain, rate, when} from "./dom.js";
+import {table} from "./table.js";
 import {form, withWarning} from "./forms.js";
 import {readArguments} from "./values.js";
 import {bindingTable, features, publishForm, queueLink, vhostNames} from "./exchanges.js";

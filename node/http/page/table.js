@@ -1,0 +1,61 @@
+// Lists as tables, and their order.
+import {h} from "./dom.js";
+
+// `columns`: [{title, cell(row), sort: key of the API or undefined, number}]; `order`: {sort, reverse, change(sort, reverse)}.
+// On a narrow screen each row is a card (page.css): so cells carry their titles, and all carry their roles.
+export function table(rows, columns, order, none = "No entries.") {
+    const head = columns.map(column => {
+        const sorts = order && column.sort,
+            sorted = sorts && order.sort === column.sort;
+        const turn = () => order.change(column.sort, sorted ? !order.reverse : Boolean(column.number));
+        return h(
+            "th",
+            {
+                className: column.number ? "number" : "",
+                scope: "col",
+                role: "columnheader",
+                "aria-sort": sorted ? (order.reverse ? "descending" : "ascending") : undefined,
+            },
+            sorts
+                ? h("button", {type: "button", className: "sorts", onclick: turn}, column.title, sorted ? (order.reverse ? " ▼" : " ▲") : "")
+                : column.title,
+        );
+    });
+    const body = rows.map(row =>
+        h(
+            "tr",
+            {role: "row"},
+            columns.map(column =>
+                h(
+                    "td",
+                    {className: column.number ? "number" : column.name ? "name" : column.wide ? "wide" : "", role: "cell", "data-title": column.title},
+                    column.cell(row),
+                ),
+            ),
+        ),
+    );
+    if (!rows.length && !order) return h("p", {className: "quiet"}, none);
+    return h(
+        "div",
+        {className: "scroll"},
+        h("table", {className: "list", role: "table"}, h("thead", {role: "rowgroup"}, h("tr", {role: "row"}, head)), h("tbody", {role: "rowgroup"}, body)),
+        rows.length ? "" : h("p", {className: "quiet"}, none),
+    );
+}
+
+const read = (row, path) =>
+    path.split(".").reduce((value, key) => (value === undefined || value === null ? undefined : value[key]), row);
+
+export function sorted(rows, order) {
+    if (!order.sort) return rows;
+    const direction = order.reverse ? -1 : 1;
+    return [...rows].sort((a, b) => {
+        const [left, right] = [read(a, order.sort) ?? "", read(b, order.sort) ?? ""];
+        return (
+            direction *
+            (typeof left === "number" && typeof right === "number"
+                ? left - right
+                : String(left).localeCompare(String(right)))
+        );
+    });
+}
