@@ -157,9 +157,12 @@ struct index {
     struct request *request;
     struct listing listing;
     struct slice creator;
+    const char *policy, *operator_policy; /* filters, or NULL */
+    bool without_consumers;
     struct index_entry *entries;
     size_t count, capacity;
     struct buf names;
+    size_t rejected; /* entries that a filter has removed in the second pass */
     bool can_sort; /* The entries are enough for the order that was asked for. */
 };
 
@@ -179,6 +182,27 @@ static bool figure_of(struct request *r, const char *sort, const struct queue_fa
     return q->here && r->view.stats && r->view.rates;
 }
 
+static bool passes_policy_filter(const char *wanted, const char *policy)
+{
+    return !wanted || (policy && !strcmp(wanted, policy));
+}
+
+/* Only a queue's JSON has the consumers of a stream, or of a queue that has no replica here. */
+static bool passes_filters(struct index *x, const struct queue_facts *q)
+{
+    if (!passes_policy_filter(x->policy, q->policy) || !passes_policy_filter(x->operator_policy, q->operator_policy))
+        return false;
+    if (!x->without_consumers) return true;
+    if (q->here && q->stat.consumers) return false;
+    if (!q->here || q->is_log) x->can_sort = false;
+    return true;
+}
+
+static bool may_have_consumers(const json_t *queue)
+{
+    return !json_is_true(json_object_get(queue, "here")) || json_get_u64(queue, "consumers");
+}
+
 static void add_entries(void *arg, const struct queue_list *part)
 {
     struct index *x = arg;
@@ -188,6 +212,7 @@ static void add_entries(void *arg, const struct queue_list *part)
         if (!caller_sees(x->request, vhost)) continue;
         x->seen++;
         if (x->is_restricted && !listing_wants(&x->listing, name)) continue;
+        if (!passes_filters(x, q)) continue;
         size_t small_max = x->listing.paged && x->can_sort ? SMALL_ENTRIES_MAX : SMALL_QUEUES_MAX;
         if (x->count >= small_max && !http_budget_acquire(x->request)) return;
         x->entries = mem_grow(x->entries, &x->capacity, x->count + 1, sizeof *x->entries);
@@ -232,7 +257,10 @@ static size_t add_batch(struct index *x, struct remote *remote, const struct ind
         if (at == list.count) continue;
         json_t *o = complete(remote, r, queue_json(r->http, &r->view, &members, &list, &list.items[at], &x->listing));
         json_object_del(o, FAIR_KEYS_MEMBER);
-        listing_add(&x->listing, o);
+        bool is_rejected = x->without_consumers && !x->can_sort && may_have_consumers(o);
+        x->rejected += is_rejected;
+        if (is_rejected) json_decref(o);
+        else listing_add(&x->listing, o);
     }
     size_t deleted = count - list.count;
     queue_list_close(&list);
@@ -253,13 +281,18 @@ static void answer_queues(struct index *x, size_t total, struct answer *a)
             deleted += add_batch(x, &remote, x->entries + from + i, shown - i < HTTP_SLICE ? shown - i : HTTP_SLICE);
         remote_close(&remote);
     }
-    listing_finish(&x->listing, x->count - deleted, total - deleted, a);
+    listing_finish(&x->listing, x->count - deleted - x->rejected, total - deleted, a);
 }
 
 /* A slice whose data is NULL does not restrict the list. */
 static void list_queues(struct request *r, struct slice vhost, struct slice creator, struct answer *a)
 {
-    struct index x = {.request = r, .creator = creator, .can_sort = true};
+    struct index x = {.request = r,
+                      .creator = creator,
+                      .policy = request_query(r, "policy"),
+                      .operator_policy = request_query(r, "operator_policy"),
+                      .without_consumers = request_flag(r, "without_consumers"),
+                      .can_sort = true};
     if ((vhost.data && !vhost_answer(r, vhost, a)) || !listing_open(&x.listing, r, a)) return;
     x.is_restricted = !vhost.data && !caller_monitors(r);
     size_t total = queue_list_each(r->http, vhost, x.is_restricted ? NULL : &x.listing, add_entries, &x);

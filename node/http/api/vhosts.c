@@ -33,6 +33,7 @@ enum { NAMED_QUEUES_MAX = 500 /* queues_here() takes this many IDs, or none for 
 struct vhost_sum {
     struct stats stats;
     json_t *remote; /* the counts of the queues without a replica on this node; may be NULL */
+    size_t omitted; /* such queues whose leader has not replied */
     uint8_t name[];
 };
 
@@ -63,6 +64,7 @@ static void add_queues(void *arg, const struct queue_list *part)
         stats_add_to_vhost(&sum->stats, &q->stat, q->is_log);
         sums->has_streams = sums->has_streams || q->is_log;
         if (q->here) continue;
+        sum->omitted++;
         map_u64_set(&sums->absent, key_of(name, queue_name(part, q)), sum);
         if (sums->absent.count <= NAMED_QUEUES_MAX) buf_printf(&sums->absent_ids, "%llu ", (unsigned long long)q->id);
         else buf_clear(&sums->absent_ids);
@@ -85,6 +87,7 @@ static void add_remote_queues(void *arg, json_t *batch)
         struct vhost_sum *sum =
             map_u64_remove(&sums->absent, key_of(json_text(queue, "vhost"), json_text(queue, "name")));
         if (!sum) continue;
+        sum->omitted--;
         json_t *counts = json_object();
         size_t count = slice_is(json_text(queue, "type"), "stream") ? 1 : sizeof members / sizeof *members;
         for (size_t k = 0; k < count; k++) json_object_set(counts, members[k], json_object_get(queue, members[k]));
@@ -136,6 +139,7 @@ static void put_counts(json_t *o, struct request *r, const struct queue_sums *qu
     vhost_publishes_add(queues->publishes, name, messages);
     json_put(o, "message_stats", messages);
     if (sum && sum->remote) json_sum(o, sum->remote);
+    if (sum && sum->omitted) json_put(o, "omitted_queues", json_number(sum->omitted));
     buf_close(&key);
 }
 

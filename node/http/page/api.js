@@ -3,6 +3,9 @@ import {formatJson, parseJson} from "./json.js";
 import {accessToken, forgetToken, hasToken} from "./sign_on.js";
 
 const KEY = "warren.credentials";
+const READ_TIMEOUT_MS = 20000; // A frozen node keeps its connections open, and a browser has only a few.
+
+export const NO_REPLY = "The node does not reply. It may be frozen, overloaded or cut off.";
 
 export class Refused extends Error {
     constructor(status, message) {
@@ -10,6 +13,9 @@ export class Refused extends Error {
         this.status = status;
     }
 }
+
+/** Stands for a list that the user may not see. It has no rows, and filter(), map() and slice() keep its class. */
+export class ForbiddenList extends Array {}
 
 export const signedIn = () => sessionStorage.getItem(KEY) !== null || hasToken();
 
@@ -25,11 +31,12 @@ export function signIn(user, password) {
 }
 
 /** Sends `body` as JSON; a string is JSON already. Returns the reply as `parse` reads it, or throws Refused. */
-export async function call(method, path, body, headers = {}, parse = parseJson) {
-    let response;
+export async function call(method, path, body, headers = {}, parse = parseJson, signal = undefined) {
+    let response, text;
     try {
         response = await fetch(`api/${path}`, {
             method,
+            signal,
             credentials: "omit",
             cache: "no-store",
             headers: {
@@ -39,10 +46,11 @@ export async function call(method, path, body, headers = {}, parse = parseJson) 
             },
             body: typeof body === "string" ? body : formatJson(body),
         });
+        text = await response.text();
     } catch {
+        if (signal?.aborted) throw new Refused(0, NO_REPLY);
         throw new Refused(0, "Cannot reach the node. Check that it is running and that your network connection works.");
     }
-    const text = await response.text();
     let value;
     try {
         value = text ? (response.ok ? parse : parseJson)(text) : undefined;
@@ -50,18 +58,27 @@ export async function call(method, path, body, headers = {}, parse = parseJson) 
         value = text;
     }
     if (response.ok) return value;
-    throw new Refused(response.status, value?.reason ? `${value.reason}` : `${response.status} ${response.statusText}`);
+    if (value?.reason) throw new Refused(response.status, `${value.reason}`);
+    const status = `${response.status} ${response.statusText}`.trim();
+    throw new Refused(response.status, response.status > 501 ? `The proxy in front of the cluster reaches no node (${status}).` : status);
 }
 
-export const get = path => call("GET", path);
+export const get = path => call("GET", path, undefined, {}, parseJson, AbortSignal.timeout(READ_TIMEOUT_MS));
 export const path = (...parts) => parts.map(encodeURIComponent).join("/");
 
-// What the user may not see is shown as missing, not as an error of the whole view.
+export const isForbidden = error => [401, 403].includes(error.status);
+
+/**
+ * Like get(), but returns `otherwise` for what is missing or forbidden, so that the rest of the view is shown. If that is a
+ * list or a page of one, a forbidden list becomes a ForbiddenList, which table() does not present as empty.
+ */
 export async function tryGet(place, otherwise) {
     try {
         return await get(place);
     } catch (error) {
-        if ([401, 403, 404, 405].includes(error.status)) return otherwise;
-        throw error;
+        if ([404, 405].includes(error.status)) return otherwise;
+        if (!isForbidden(error)) throw error;
+        if (Array.isArray(otherwise)) return ForbiddenList.from(otherwise);
+        return otherwise?.items ? {items: new ForbiddenList()} : otherwise;
     }
 }

@@ -1,8 +1,10 @@
 // The frame: sign-in, navigation, the banner of what is wrong, and the clock that refreshes the view.
-import {get, signIn, signOut, signedIn, tryGet} from "./api.js";
+import {screenAddress} from "./address.js";
+import {NO_REPLY, get, isForbidden, signIn, signOut, signedIn, tryGet} from "./api.js";
 import {loadAccess} from "./access.js";
 import {showBanner} from "./banner.js";
 import {h, put} from "./dom.js";
+import {doubtAbout, health, markOld, notRefreshedSince, showHealth, showUnknownHealth} from "./freshness.js";
 import {overview} from "./overview.js";
 import {channel, channels, connection, connections} from "./connections.js";
 import {exchange, exchanges, vhostNames} from "./exchanges.js";
@@ -18,9 +20,11 @@ import {records} from "./kafka_records.js";
 import {topic, topics} from "./kafka_topics.js";
 import {transactions} from "./kafka_transactions.js";
 import {mqtt} from "./mqtt.js";
+import {redraw} from "./redraw.js";
 import {resolve} from "./routes.js";
 import {beginSignOn, endSignOn, hasToken, loginSettings, takeFailure} from "./sign_on.js";
-import {vhostSelector} from "./vhost.js";
+import {allowBreaks} from "./table.js";
+import {selectVhost, selectedVhost, vhostSelector} from "./vhost.js";
 
 const VIEWS = {
     overview, connections, connection, channels, channel, exchanges, exchange, queues, queue, find, mqtt,
@@ -46,23 +50,24 @@ const PARENT = {
 const REFRESH_MS = 5000;
 
 const place = id => document.getElementById(id);
-let shown = 0; // counts views, so that a slow answer of the view before does not overwrite this one
+let draws = 0; // Only the latest draw may change the page.
+let isDrawing = false;
 let isRequested = false; // The user waits for a view, so a refresh that overtakes it has to show it.
+let shown = null; // {screen, timeMs} of the view on display; null if there is none for the current address
 let me = null;
-const state = h("span", {className: "state"}); // of the cluster, in a word, on every page
 
 function route() {
-    const [name, ...parts] = resolve(location.hash);
+    const [name, ...parts] = resolve(screenAddress());
     return {name: Object.hasOwn(VIEWS, name) ? name : "overview", parts};
 }
 
 function drawTop(whole, selector) {
     const here = PARENT[route().name] ?? route().name;
-    const putBack = replace(
+    redraw(
         place("top"),
         h("a", {className: "name", href: "#/overview"}, "Warren"),
         h("span", {className: "quiet cluster"}, whole ? whole.cluster_name : ""),
-        state,
+        health,
         h("span", {className: "right"}, selector, h("span", {className: "user"}, me?.name ?? ""), h("button", {type: "button", className: "plain", onclick: leave}, "Log out")),
         h(
             "nav",
@@ -70,7 +75,6 @@ function drawTop(whole, selector) {
             TABS.map(([key, title]) => h("a", {href: `#/${key}`, "aria-current": key === here ? "page" : undefined}, title)),
         ),
     );
-    putBack();
 }
 
 function drawFoot(whole) {
@@ -95,10 +99,14 @@ function signOnButton() {
 }
 
 async function askToSignIn(message) {
-    if (hasToken()) signOut();
+    draws++;
+    isDrawing = false;
+    shown = null;
     const settings = await loginSettings();
     put(place("top"), h("span", {className: "name"}, "Warren"));
     showBanner([]);
+    markOld("");
+    drawFoot(null);
     const user = h("input", {id: "user", name: "user", autocomplete: "username", required: true});
     const password = h("input", {id: "password", name: "password", type: "password", autocomplete: "current-password"});
     put(
@@ -127,100 +135,89 @@ async function askToSignIn(message) {
     user.focus();
 }
 
-// A refresh never takes away what someone types or has pressed (the click would go nowhere), and keeps forms that are folded
-// out, with what they said.
-function touched() {
-    const active = document.activeElement;
-    const typing = active && ["INPUT", "TEXTAREA", "SELECT"].includes(active.tagName) && place("main").contains(active);
-    const selection = document.getSelection();
-    const copying = !selection.isCollapsed && selection.anchorNode?.parentElement?.closest("[data-live]");
-    return typing || copying || place("main").querySelector(":active");
-}
-
-// What an element is to its reader: a refresh must not move the focus to another row's button.
-function identity(element) {
-    const row = element.closest("tr")?.querySelector("td")?.textContent ?? "";
-    const name = element.getAttribute("aria-label") ?? element.textContent;
-    return [element.tagName, element.getAttribute("href"), name, row].join("\n");
-}
-
-const SIDEWAYS = "nav, .scroll, .log, pre"; // they scroll by themselves
-
-// Draws a part of the page anew; gives what puts the focus and the scrolled parts back where they were.
-function replace(part, ...children) {
-    const focused = part.contains(document.activeElement) ? identity(document.activeElement) : null,
-        active = document.activeElement,
-        scrolled = [...part.querySelectorAll(SIDEWAYS)].map(one => [one.scrollLeft, one.scrollTop]);
-    put(part, ...children);
-    return () => {
-        part.querySelectorAll(SIDEWAYS).forEach((one, at) => scrolled[at] && one.scrollTo(...scrolled[at]));
-        if (focused === null) return;
-        const again = active.isConnected ? active : [...part.querySelectorAll("a, button, select, summary, [tabindex]")].find(one => identity(one) === focused);
-        again?.focus({preventScroll: true});
-    };
-}
+/** Forms propose the selected virtual host, so another selection makes another screen, unless it is about one object. */
+const screen = () => JSON.stringify([screenAddress(), route().name in PARENT ? "" : selectedVhost()]);
 
 function show(view) {
-    const open = new Map([...document.querySelectorAll("details[open][data-keep]")].map(d => [d.dataset.keep, d]));
-    const folds = new Set([...document.querySelectorAll("details[open][data-fold]")].map(d => d.dataset.fold));
-    const live = new Map([...document.querySelectorAll("[data-live]")].map(part => [part.dataset.live, part]));
-    const kept = location.hash === place("main").dataset.hash;
-    place("main").dataset.hash = location.hash;
-    const putBack = replace(place("main"), view);
-    const heading = place("main").querySelector("h1")?.textContent ?? "";
-    document.title = `${heading} · Warren`;
-    if (!kept) return scrollTo(0, 0);
-    for (const details of document.querySelectorAll("details[data-fold]")) details.open = folds.has(details.dataset.fold);
-    for (const details of document.querySelectorAll("details[data-keep]")) {
-        const before = open.get(details.dataset.keep);
-        if (before) details.replaceWith(before);
-    }
-    for (const part of document.querySelectorAll("[data-live]")) part.replaceWith(live.get(part.dataset.live) ?? part);
-    putBack();
+    const main = place("main");
+    if (shown?.screen === screen()) redraw(main, view);
+    else (put(main, view), scrollTo(0, 0));
+    shown = {screen: screen(), timeMs: Date.now()};
+    const heading = main.querySelector("h1");
+    document.title = `${heading?.textContent ?? ""} · Warren`;
+    if (heading) allowBreaks(heading);
+    for (const part of main.querySelectorAll("[data-live]")) part.dispatchEvent(new Event("shown"));
 }
 
-async function drawBanner() {
-    const {found, complete} = await troubles();
-    const wrong = found.filter(t => t.level !== "note"),
-        worst = wrong.some(t => t.level === "bad") ? "bad" : "warn";
-    state.className = `state ${wrong.length ? worst : complete ? "good" : ""}`;
-    state.title = complete ? "" : "Checking the nodes requires the monitoring or administrator tag.";
-    const quiet = complete ? "healthy" : "health unknown";
-    state.textContent = wrong.length ? `${wrong.length} ${wrong.length > 1 ? "problems" : "problem"}` : quiet;
-    showBanner(found);
+/** The view could not be built. The last one stays, if it is of this screen. */
+function showFailure(text) {
+    const hasView = shown?.screen === screen();
+    markOld(hasView ? `${notRefreshedSince(shown.timeMs)} ${text}` : "");
+    if (hasView) return;
+    shown = null;
+    put(place("main"), h("p", {className: "bad"}, text), h("p", {className: "quiet"}, "Retrying every 5 seconds."));
+}
+
+const deadEnd = (title, text) => [h("h1", {}, title), h("p", {}, text), h("p", {}, h("a", {href: "#/overview"}, "Go to the overview"))];
+const noAccess = what => deadEnd("No access", `User ${me.name} has no access to ${what}, or it does not exist.`);
+
+/** The credentials have just been accepted, so a 401 means that the user lacks a permission. */
+async function build(context) {
+    const {name, parts} = route();
+    try {
+        return await VIEWS[name](parts, context);
+    } catch (error) {
+        const what = [name, ...parts.slice(1, 2)].join(" ") + (parts.length > 1 ? ` in virtual host ${parts[0]}` : ` ${parts.join("")}`);
+        if (isForbidden(error)) return noAccess(`the ${what.trim()}`);
+        if (error.status === 404) return deadEnd("Not found", `The ${what.trim()} does not exist.`);
+        throw error;
+    }
+}
+
+async function drawView(isLatest, vhosts, context) {
+    const refused = selectVhost(vhosts);
+    drawTop(context.overview, vhostSelector(vhosts, () => draw(true)));
+    const view = refused ? noAccess(`virtual host ${refused}`) : await build(context);
+    if (!isLatest()) return;
+    if (isRequested || !place("main").querySelector(":active")) show(view); // A click on a replaced button would go nowhere.
+    markOld(doubtAbout(context.overview));
+    drawFoot(context.overview);
 }
 
 async function draw(byUser) {
+    const mine = ++draws;
+    const isLatest = () => mine === draws;
+    let reportHealth = () => showUnknownHealth(NO_REPLY);
+    let hasView = false;
     isRequested ||= byUser;
-    const mine = ++shown,
-        fresh = isRequested,
-        {name, parts} = route();
+    isDrawing = true;
+    const overdue = setTimeout(() => isLatest() && (reportHealth(), hasView || showFailure(NO_REPLY)), REFRESH_MS);
     try {
         const [whole, may, vhosts] = await Promise.all([get("overview"), get("whoami").then(loadAccess), vhostNames()]);
-        if (mine !== shown) return;
-        const selector = vhostSelector(vhosts, () => draw(true));
-        const isChoosing = document.activeElement?.id === selector.id && document.activeElement.value === selector.value;
-        if (fresh || !isChoosing) drawTop(whole, selector); // Replacing the selector would close its menu.
-        drawFoot(whole);
-        if (fresh || !touched()) {
-            const view = await VIEWS[name](parts, {redraw: () => draw(true), overview: whole, may});
-            if (mine === shown && (fresh || !touched())) show(view);
-        }
-        if (mine === shown) isRequested = false;
-        await drawBanner();
+        if (!isLatest()) return;
+        const checked = troubles().then(
+            ({found, complete}) => (reportHealth = () => showHealth({found, complete: complete && !doubtAbout(whole)})),
+            error => (reportHealth = () => showUnknownHealth(error.message)),
+        );
+        await drawView(isLatest, vhosts, {redraw: () => draw(true), overview: whole, may}).catch(error => isLatest() && showFailure(error.message));
+        hasView = true;
+        await checked;
+        if (isLatest()) reportHealth();
     } catch (error) {
-        if (mine === shown) isRequested = false;
-        if (error.status === 401) return askToSignIn("Your credentials are no longer valid. Log in again.");
-        if (mine !== shown) return;
-        if (error.status === 0) Object.assign(state, {className: "state", textContent: "health unknown"});
-        showBanner([{level: "bad", text: error.message}]);
-        if (fresh) put(place("main"), h("p", {className: "quiet"}, "Retrying every 5 seconds."));
+        if (!isLatest()) return;
+        if (error.status === 401) return (signOut(), askToSignIn("Your credentials are no longer valid. Log in again."));
+        showUnknownHealth(error.message);
+        showFailure(error.message);
+    } finally {
+        clearTimeout(overdue);
+        if (isLatest()) isDrawing = isRequested = false;
     }
 }
 
-let clock = null;
+const refresh = () => document.hidden || isDrawing || !me || !signedIn() || draw(false);
 
 async function start() {
+    me = null;
     if (!signedIn()) return askToSignIn(takeFailure());
     try {
         me = await tryGet("whoami", {name: ""});
@@ -233,9 +230,13 @@ async function start() {
         return askToSignIn(`Login failed.${hint}`);
     }
     await draw(true);
-    clock ??= setInterval(() => document.hidden || !signedIn() || draw(false), REFRESH_MS);
 }
 
 document.addEventListener("changed", () => draw(true));
-window.addEventListener("hashchange", () => signedIn() && draw(true));
+document.addEventListener("visibilitychange", refresh);
+window.addEventListener("hashchange", () => {
+    shown = null;
+    if (me && signedIn()) draw(true);
+});
+setInterval(refresh, REFRESH_MS);
 start();

@@ -1,5 +1,5 @@
 // Which queue or connection is to blame: the few that stand out, with the reason in words.
-import {tryGet} from "./api.js";
+import {ForbiddenList, tryGet} from "./api.js";
 import {bytes, count, h, rate} from "./dom.js";
 import {table} from "./table.js";
 import {queueLink} from "./exchanges.js";
@@ -37,6 +37,7 @@ function reasons(q) {
 export async function queuesToBlame() {
     const columns = "vhost,name,type,max_offset_lag,messages,messages_unacknowledged,consumers,messages_details.rate";
     const found = await Promise.all([candidates("messages", columns), candidates("messages_details.rate", columns)]);
+    if (found[0].items instanceof ForbiddenList) return table(found[0].items, []);
     const byName = new Map(found.flatMap(answer => answer.items).map(q => [`${q.vhost}\n${q.name}`, q]));
     const rows = [...byName.values()]
         .filter(q => backlog(q) >= WAITS || reasons(q).length)

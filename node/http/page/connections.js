@@ -101,11 +101,11 @@ async function linksOf(c) {
 }
 
 export async function connections(parts, context) {
-    return [h("h1", {}, "Connections"), await paged("connections", "connections", CONNECTION_COLUMNS, context)];
+    return [h("h1", {}, "Connections"), await paged("connections", CONNECTION_COLUMNS, context)];
 }
 
 export async function channels(parts, context) {
-    return [h("h1", {}, "Channels"), await paged("channels", "channels", CHANNEL_COLUMNS, context)];
+    return [h("h1", {}, "Channels"), await paged("channels", CHANNEL_COLUMNS, context)];
 }
 
 export async function channel([name]) {

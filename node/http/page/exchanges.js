@@ -78,7 +78,7 @@ export async function exchanges(parts, context) {
     const vhosts = (await vhostNames()).filter(vhost => context.may.onSomeName("configure", vhost));
     return [
         h("h1", {}, "Exchanges"),
-        await paged("exchanges", "exchanges", COLUMNS, context),
+        await paged("exchanges", COLUMNS, context),
         await halfMessages(),
         context.may.changeDefinitions && vhosts.length > 0 && form(
             "Add a new exchange",

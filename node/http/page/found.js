@@ -42,11 +42,17 @@ export async function foundMessages(messages, scope) {
     });
 }
 
+/** Says why and where a dead letter died last, or returns nothing. */
+function deathTag(message) {
+    const {reason, queue} = message.properties?.headers?.["x-death"]?.[0] ?? {};
+    return typeof reason === "string" && typeof queue === "string" && h("span", {className: "tag death"}, `${reason} in ${queue}`);
+}
+
 function foundMessage(message, scope, offers) {
     const state = h("span", {className: "tag"}, message.state === "stream" ? `offset ${plain(message.offset)}` : message.state);
     const preview = message.payload_encoding === "base64" ? bytes(message.payload_bytes) : message.payload.slice(0, PREVIEW_CHARACTERS);
     const labels = [message.queue ?? message.to_exchange, message.holder && `held by ${message.holder.user ?? "a client"}`, message.properties?.message_id];
-    const summary = h("summary", {}, state, " ", labels.filter(Boolean).join(" · "), " ", h("span", {className: "quiet"}, preview));
+    const summary = h("summary", {}, state, deathTag(message), " ", labels.filter(Boolean).join(" · "), " ", h("span", {className: "quiet"}, preview));
     const element = h("details", {className: "found"}, summary);
     const fill = () => element.append(actions(message, scope, offers, state), messageView(message, stateFacts(message, scope.vhost)));
     element.addEventListener("toggle", fill, {once: true});

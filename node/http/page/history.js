@@ -1,6 +1,7 @@
 // What the cluster did: samples that the API keeps, for the charts, and events that they mark.
-import {get, tryGet} from "./api.js";
+import {ForbiddenList, get, tryGet} from "./api.js";
 import {h} from "./dom.js";
+import {table} from "./table.js";
 
 // Seconds: how far back, and from one sample to the next.
 const RANGES = [
@@ -195,7 +196,9 @@ function gathered(list) {
 
 /** [{at, level, text, node}, ...], the oldest first. */
 export async function events([from]) {
-    const found = gathered(await tryGet(`cluster/events?after=${from}`, []));
+    const all = await tryGet(`cluster/events?after=${from}`, []);
+    if (all instanceof ForbiddenList) return all;
+    const found = gathered(all);
     const short = shortNames(found.flatMap(event => [event.node, event.from ?? event.node]));
     return found
         .filter(event => WORDS[event.kind])
@@ -209,6 +212,7 @@ const SHOWN_MAX = 12;
 
 /** The events as a list, the newest first. */
 export function happenings(list) {
+    if (list instanceof ForbiddenList) return table(list, []);
     const clock = ms => new Date(ms).toLocaleTimeString("sv");
     const shown = list.slice(-SHOWN_MAX).reverse();
     return [

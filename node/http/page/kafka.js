@@ -71,7 +71,7 @@ async function details(vhost, name, context) {
 
 export function kafka([vhost, name], context) {
     if (name) return kafkaDetails(`Kafka consumer group ${name}`, context, () => details(vhost, name, context));
-    return kafkaList("kafka", "Kafka consumer groups", context, () => paged("kafka", "kafka/groups", GROUP_COLUMNS, context));
+    return kafkaList("kafka", "Kafka consumer groups", context, () => paged("kafka/groups", GROUP_COLUMNS, context));
 }
 
 // --- in other views, which must not wait for a Raft group that has no leader ---

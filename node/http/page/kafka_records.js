@@ -1,4 +1,5 @@
 // Browses the records of a partition. Reading them changes nothing.
+import {setViewState, viewState} from "./address.js";
 import {get, path} from "./api.js";
 import {bytes, count, h, when} from "./dom.js";
 import {table} from "./table.js";
@@ -44,12 +45,12 @@ const COLUMNS = [
     {title: "Headers", wide: true, cell: headers},
 ];
 
-// It survives a refresh. Without a query, the view follows the newest records.
-const position = {place: null, query: {}, typed: ""};
+// Without a query, the view follows the newest records.
+const position = () => Object.fromEntries(["from", "before"].map(key => [key, viewState(key)]).filter(([, value]) => value !== null));
 
 function tools([vhost, topic, partition], page, {redraw}) {
     const go = (query, typed = "") => {
-        Object.assign(position, {query, typed});
+        setViewState({from: "", before: "", ...query, typed});
         redraw();
     };
     const turn = (word, isPossible, query) => h("button", {type: "button", disabled: !isPossible, onclick: () => go(query)}, word);
@@ -61,19 +62,18 @@ function tools([vhost, topic, partition], page, {redraw}) {
         "div",
         {className: "tools"},
         h("label", {}, "Partition ", h("input", {type: "number", name: "partition", className: "short", min: 0, value: partition, onchange: choose})),
-        h("input", {type: "search", name: "from", placeholder: "Offset, time or age", "aria-label": "Offset, time or age", value: position.typed, onchange: seek}),
+        h("input", {type: "search", name: "from", placeholder: "Offset, time or age", "aria-label": "Offset, time or age", value: viewState("typed") ?? "", onchange: seek}),
         turn("Oldest", hasOlder || !page, {from: "earliest"}),
         turn("◀ Older", hasOlder, {before: page?.start}),
         turn("Newer ▶", hasNewer, {from: page?.end}),
-        turn("Newest", Object.keys(position.query).length > 0, {}),
+        turn("Newest", Object.keys(position()).length > 0, {}),
     );
 }
 
 async function browse(parts, context) {
     const [vhost, topic, partition] = parts;
     const place = path("kafka", "topics", vhost, topic, "partitions", partition, "records");
-    if (place !== position.place) Object.assign(position, {place, query: {}, typed: ""});
-    const reply = await get(`${place}?${new URLSearchParams(position.query)}`).catch(error => error);
+    const reply = await get(`${place}?${new URLSearchParams(position())}`).catch(error => error);
     const page = reply instanceof Error ? null : reply;
     const rows = page?.records.map((record, at, all) => ({...record, gap: at && record.offset - all[at - 1].offset - 1}));
     const ends = page && ` The partition's first offset is ${count(page.first_offset)}, and its end offset is ${count(page.next_offset)}.`;

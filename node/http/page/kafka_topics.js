@@ -26,7 +26,7 @@ const TOPIC_COLUMNS = [
     {title: "State", sort: "state", wide: true, cell: topicHealth},
 ];
 
-export const topics = (parts, context) => kafkaList("topics", "Kafka topics", context, () => paged("topics", "kafka/topics", TOPIC_COLUMNS, context));
+export const topics = (parts, context) => kafkaList("topics", "Kafka topics", context, () => paged("kafka/topics", TOPIC_COLUMNS, context));
 
 // --- one topic ---
 
@@ -72,7 +72,7 @@ function settings(topic) {
 async function details(vhost, name, context) {
     const place = path("kafka", "topics", vhost, name);
     const load = query => get(`${place}/partitions?${query}`);
-    const [topic, partitions] = await Promise.all([get(place), pagedBy(place, load, partitionColumns({vhost, name}), context)]);
+    const [topic, partitions] = await Promise.all([get(place), pagedBy(load, partitionColumns({vhost, name}), context)]);
     const policy = topic.effective_policy_definition;
     return [
         h("div", {className: "cards"}, card("partitions", count(topic.partitions)), card("records", count(topic.records)), card("size", bytes(topic.bytes))),

@@ -31,6 +31,6 @@ const columns = context => [
 ];
 
 export function transactions(_, context) {
-    const list = () => paged("transactions", "kafka/transactions", columns(context), context);
+    const list = () => paged("kafka/transactions", columns(context), context);
     return kafkaList("transactions", "Open Kafka transactions", context, list);
 }

@@ -1,5 +1,6 @@
 // The MQTT tab: sessions with their subscriptions, and the retained messages of one virtual host.
 import {unavailable} from "./access.js";
+import {viewState} from "./address.js";
 import {call, get, path} from "./api.js";
 import {button} from "./actions.js";
 import {bytes, count, duration, h, tags} from "./dom.js";
@@ -7,7 +8,7 @@ import {table} from "./table.js";
 import {vhostNames} from "./exchanges.js";
 import {paged} from "./paging.js";
 import {formatPayload} from "./payload.js";
-import {defaultVhost} from "./vhost.js";
+import {defaultVhost, setListState} from "./vhost.js";
 
 const UNFOLDED_SUBSCRIPTIONS_MAX = 5;
 const UNFOLDED_PAYLOAD_MAX = 80; // characters
@@ -62,23 +63,20 @@ function retainedColumns(vhost, {may, redraw}) {
     ];
 }
 
-// It survives a refresh. `cursors` has the last topic of each page before the one that is shown.
-const position = {vhost: null, filter: "", cursors: []};
-
 async function retained(context) {
     const names = await vhostNames();
     const vhost = names.includes(defaultVhost()) ? defaultVhost() : names[0];
     if (!vhost) return unavailable("you have no access to any virtual host");
-    if (vhost !== position.vhost) Object.assign(position, {vhost, cursors: []});
-    const {filter, cursors} = position;
+    const filter = viewState("filter") ?? "";
+    const cursors = viewState("after")?.split("#") ?? []; // the last topic of each earlier page; no topic contains "#"
     const query = `filter=${encodeURIComponent(filter)}&after=${encodeURIComponent(cursors.at(-1) ?? "")}`;
     const {items, next, message} = await get(`${path("mqtt", "retained", vhost)}?${query}`).catch(error => error);
     const change = what => {
-        Object.assign(position, what);
+        setListState(what);
         context.redraw();
     };
-    const turn = (word, disabled, to) => h("button", {type: "button", disabled, onclick: () => change({cursors: to})}, word);
-    const onchange = event => change({filter: event.target.value, cursors: []});
+    const turn = (word, disabled, to) => h("button", {type: "button", disabled, onclick: () => change({after: to.join("#")})}, word);
+    const onchange = event => change({filter: event.target.value, after: ""});
     return [
         h(
             "div",
@@ -94,7 +92,7 @@ async function retained(context) {
 }
 
 const SECTIONS = [
-    {key: "sessions", title: "Sessions", view: context => paged("sessions", "mqtt/sessions", SESSION_COLUMNS, context)},
+    {key: "sessions", title: "Sessions", view: context => paged("mqtt/sessions", SESSION_COLUMNS, context)},
     {key: "retained", title: "Retained messages", view: retained},
 ];
 

@@ -1,5 +1,5 @@
 // One node: how it is and was, what an operator does with it, the replicas that come and go, and the end of its log.
-import {call, tryGet} from "./api.js";
+import {call, get, tryGet} from "./api.js";
 import {timeChart} from "./chart.js";
 import {button} from "./actions.js";
 import {bytes, card, count, duration, facts, h, rate} from "./dom.js";
@@ -126,7 +126,7 @@ function log(answer) {
 
 export async function node([name], context) {
     const [nodes, {members = []}, past, answer, memory] = await Promise.all([
-        tryGet("nodes", []),
+        get("nodes"),
         tryGet("cluster/members", {}),
         history(COLUMNS, context),
         tryGet(`nodes/${encodeURIComponent(name)}/log?lines=${LOG_LINES}`, null),

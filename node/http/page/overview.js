@@ -18,7 +18,7 @@ import {LAG_TO_WORRY, clusterPicture} from "./cluster.js";
 
 function totals(o) {
     const t = o.object_totals ?? {},
-        q = o.queue_totals ?? {},
+        q = o.queue_totals?.omitted_queues ? {} : (o.queue_totals ?? {}),
         m = o.message_stats ?? {};
     return h(
         "div",

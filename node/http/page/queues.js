@@ -38,6 +38,21 @@ function state(q) {
     return h("span", {className: "good"}, q.state ?? "running");
 }
 
+/** The API has zeros for a queue that has no replica on this node, and whose leader has not replied. */
+const ifKnown = (q, value) => (q.here === false ? undefined : value);
+
+function growth(q) {
+    const change = isLog(q) ? undefined : ifKnown(q, q.messages_details?.rate);
+    if (!change) return rate({rate: change});
+    return h("span", {className: change > 0 ? "warn" : ""}, change > 0 ? "+" : "−", rate({rate: Math.abs(change)}));
+}
+
+const FILTERS = [
+    {key: "without_consumers", value: "true", label: () => "Without consumers"},
+    {key: "policy", label: name => `With policy ${name}`},
+    {key: "operator_policy", label: name => `With operator policy ${name}`},
+];
+
 const COLUMNS = [
     {title: "Virtual host", sort: "vhost", cell: q => q.vhost},
     {title: "Name", sort: "name", name: true, cell: q => queueLink(q.vhost, q.name)},
@@ -45,10 +60,11 @@ const COLUMNS = [
     {title: "Leader", sort: "node", wide: true, cell: q => (q.leader ?? q.node ? nodeLink(q.leader ?? q.node) : "")},
     {title: "Features", cell: features},
     {title: "State", sort: "state", cell: state},
-    {title: "Ready", sort: "messages_ready", number: true, cell: q => count(q.messages_ready)},
-    {title: "Unacked", sort: "messages_unacknowledged", number: true, cell: q => count(q.messages_unacknowledged)},
-    {title: "Total", sort: "messages", number: true, cell: q => count(q.messages)},
-    {title: "Consumers", sort: "consumers", number: true, cell: q => count(q.consumers)},
+    {title: "Ready", sort: "messages_ready", number: true, cell: q => count(ifKnown(q, q.messages_ready))},
+    {title: "Unacked", sort: "messages_unacknowledged", number: true, cell: q => count(ifKnown(q, q.messages_unacknowledged))},
+    {title: "Total", sort: "messages", number: true, cell: q => count(ifKnown(q, q.messages))},
+    {title: "Growth", sort: "messages_details.rate", number: true, cell: growth},
+    {title: "Consumers", sort: "consumers", number: true, cell: q => count(ifKnown(q, q.consumers))},
     {title: "Offset lag", sort: "max_offset_lag", number: true, cell: q => (isLog(q) ? behind(q.max_offset_lag) : "")},
     {
         title: "Incoming",
@@ -69,7 +85,7 @@ export async function queues(parts, context) {
     const vhosts = (await vhostNames()).filter(vhost => context.may.onSomeName("configure", vhost));
     return [
         h("h1", {}, "Queues"),
-        await paged("queues", "queues", COLUMNS, context),
+        await paged("queues", COLUMNS, context, FILTERS),
         unavailable(context.may.queueRefusal),
         context.may.useQueues && vhosts.length > 0 && form(
             "Add a new queue",
@@ -299,11 +315,11 @@ export async function queue([vhost, name], context) {
             isLog(q)
                 ? logCards(q)
                 : [
-                      card("ready", count(q.messages_ready)),
-                      card("unacked", count(q.messages_unacknowledged)),
-                      card("total", count(q.messages)),
-                      card("size", bytes(q.message_bytes)),
-                      card("consumers", count(q.consumers)),
+                      card("ready", count(ifKnown(q, q.messages_ready))),
+                      card("unacked", count(ifKnown(q, q.messages_unacknowledged))),
+                      card("total", count(ifKnown(q, q.messages))),
+                      card("size", bytes(ifKnown(q, q.message_bytes))),
+                      card("consumers", count(ifKnown(q, q.consumers))),
                   ],
             discardedCard(q.ledger),
         ),

@@ -1,5 +1,6 @@
 // Browsing and searching: the form, and the list of results. Neither changes a queue.
 import {button} from "./actions.js";
+import {setViewState, viewState} from "./address.js";
 import {count, h, put} from "./dom.js";
 import {foundMessages} from "./found.js";
 import {inspect} from "./message.js";
@@ -42,19 +43,38 @@ export function readCriterion({by, value}) {
     return {headers: {[name]: /^(true|false|"[^"\\]*")$/.test(text) ? JSON.parse(text) : text}};
 }
 
-/** Returns a form with what `show(values)` returns below it. A refresh keeps both for as long as `key` stays the same. */
+/**
+ * Returns a form with what `show(values)` returns below it. A refresh keeps both for as long as `key` stays the same. The
+ * address has the values, and a search that it describes starts as soon as the form is shown.
+ */
 export function searchPanel(key, fields, label, show) {
     const results = h("div");
-    const onsubmit = event => {
-        event.preventDefault();
-        document.activeElement?.closest("input")?.blur(); // A focused field would suspend the refresh.
+    const form = h("form", {className: "line"}, fields, h("button", {}, label));
+    const controls = [...form.elements].filter(control => control.name);
+    const stateKey = control => `search.${control.name}`;
+    function search() {
         try {
-            put(results, show(Object.fromEntries(new FormData(event.target))));
+            put(results, show(Object.fromEntries(new FormData(form))));
         } catch (error) {
             put(results, h("p", {className: "bad", role: "alert"}, error.message));
         }
-    };
-    return h("section", {className: "search", "data-live": key}, h("form", {className: "line", onsubmit}, fields, h("button", {}, label)), results);
+    }
+    function resume() {
+        if (viewState("search.by") === null) return;
+        for (const control of controls) control.value = viewState(stateKey(control)) ?? "";
+        const unknown = controls.find(control => control.selectedIndex === -1);
+        if (!unknown) return search();
+        put(results, h("p", {className: "bad"}, `No access to "${viewState(stateKey(unknown)) ?? ""}", or it does not exist.`));
+        unknown.selectedIndex = 0;
+    }
+    form.addEventListener("submit", event => {
+        event.preventDefault();
+        setViewState(Object.fromEntries(controls.map(control => [stateKey(control), control.value])));
+        search();
+    });
+    const panel = h("section", {className: "search", "data-live": key}, form, results);
+    panel.addEventListener("shown", resume, {once: true});
+    return panel;
 }
 
 /** Returns a list item for each different entry in the `skipped` of the replies. */

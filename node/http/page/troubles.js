@@ -145,6 +145,7 @@ async function leaderless() {
         await tryGet("health/checks/quorum-queues-without-elected-leaders/all-vhosts/", null);
         return "";
     } catch (error) {
-        return error.status === 503 ? `Some queues have no leader: ${error.message}` : "";
+        if (error.status !== 503) throw error;
+        return `Some queues have no leader: ${error.message}`;
     }
 }

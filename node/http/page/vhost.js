@@ -1,10 +1,14 @@
-// The virtual host that the header selects. The browser remembers it, and the lists show only its objects.
+// The virtual host that the header selects. The address names it or the browser remembers it, and the lists show only its objects.
+import {setViewState, viewState} from "./address.js";
 import {path} from "./api.js";
 import {h} from "./dom.js";
 
 const STORAGE_KEY = "warren.vhost";
+const ALL = "*"; // in the address
 
 let selected = localStorage.getItem(STORAGE_KEY) ?? ""; // "" selects all virtual hosts.
+
+export const selectedVhost = () => selected;
 
 /** Returns the virtual host that a form proposes. */
 export const defaultVhost = () => selected || "/";
@@ -18,14 +22,34 @@ export function listPath(list) {
     return ["connections", "channels"].includes(list) ? path("vhosts", selected, list) : `${list}/${path(selected)}`;
 }
 
-/** Returns the selector. If the selected virtual host is not among `names`, all are selected instead. */
+/** Changes the view's state. It includes the selection, because a filter or a page means nothing without it. */
+export const setListState = changes => setViewState({vhost: selected || ALL, ...changes});
+
+/**
+ * Selects the virtual host of the address, if it has one. Returns that name if it is not among the user's `names`, and
+ * otherwise "". If the user's own selection has been deleted, all are selected instead.
+ */
+export function selectVhost(names) {
+    const asked = viewState("vhost") ?? selected;
+    const isKnown = names.includes(asked);
+    if (!isKnown && asked !== ALL && asked !== selected) return asked;
+    if (!isKnown && asked !== ALL && viewState("vhost")) setViewState({vhost: ""});
+    selected = isKnown ? asked : "";
+    return "";
+}
+
+/** Returns the selector of the header. */
 export function vhostSelector(names, redraw) {
-    if (!names.includes(selected)) selected = "";
     const onchange = event => {
         selected = event.target.value;
         localStorage.setItem(STORAGE_KEY, selected);
+        setListState({page: "", after: ""});
         redraw();
     };
     const option = name => h("option", {value: name, selected: name === selected}, name || "All vhosts");
-    return h("select", {id: "vhost", "aria-label": "Virtual host", onchange}, ["", ...names].map(option));
+    const selector = h("select", {id: "vhost", "aria-label": "Virtual host", onchange}, ["", ...names].map(option));
+    const inUse = document.activeElement?.id === selector.id ? document.activeElement : null; // A refresh leaves it in place.
+    if (inUse && inUse.textContent !== selector.textContent) inUse.replaceChildren(...["", ...names].map(option));
+    if (inUse && inUse.value !== selected) inUse.value = selected;
+    return selector;
 }

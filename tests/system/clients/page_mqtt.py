@@ -13,13 +13,13 @@ def search(tour, text):
 
 
 def stall_next_request(tour, text):
-    """The periodic refresh then overtakes the next request that has `text` in its URL."""
+    """The next request that has `text` in its URL gets no reply, so the page must give up on it and try again."""
     tour.browser.execute_script("""
         const text = arguments[0], original = window.fetch;
         window.fetch = (url, options) => {
             if (!String(url).includes(text)) return original(url, options);
             window.fetch = original;
-            return new Promise(() => {});
+            return new Promise((resolve, reject) => options.signal.addEventListener("abort", reject));
         };""", text)
 
 
