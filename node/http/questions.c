@@ -52,6 +52,7 @@ static const struct {
     {"consumers", consumers_here},
     {"stream readers", stream_readers_here},
     {"stream publishers", stream_publishers_here},
+    {"links", links_here},
     {EXCHANGE_STATS_QUESTION, exchange_stats_here},
     {STREAM_READS_QUESTION, stream_reads_here},
     {VHOST_PUBLISHES_QUESTION, vhost_publishes_here},
@@ -69,7 +70,6 @@ bool question_list(struct http *h, struct slice question, struct sink sink)
     }
     if (slice_is(word, "queues")) queues_here(h, &view, rest, sink);
     else if (slice_is(word, "half messages")) halves_here(h, sink);
-    else if (slice_is(word, "links")) links_here(h, sink);
     else if (slice_is(word, "link cleanups")) link_cleanups_here(h, sink);
     else if (slice_is(word, "downstreams")) downstreams_here(h, sink);
     else return false;

@@ -278,6 +278,9 @@ class Shovels(Kind):
     def change(self, name: str) -> None:
         self.api("PUT", self.path.format(name), {"value": self.value(name, 20)})
 
+    def show(self, name: str) -> None:
+        self.api("GET", f"/api/shovels/vhost/%2F/{name}")
+
 
 class Topics(Kind):
     """Kafka's topics have two partitions each. A change alters the topic's configuration."""

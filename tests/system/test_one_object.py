@@ -80,6 +80,20 @@ def test_publishers_of_one_exchange():
             assert [api.get(f"/exchanges/%2F/amq.{one}")["message_stats"]["publish_in"] for one in ("default", "fanout")] == [4, 3]
 
 
+def test_one_shovel():
+    """The status of a shovel is found by its exact name, whatever characters that has"""
+    shovels = ["a", "ab", '}{"a', "\\", "é"]
+    with kit.cluster(nodes=2) as cluster:
+        apis = [Api(node) for node in cluster.nodes]
+        for shovel in shovels:
+            value = {"src-uri": "amqp://", "src-queue": "from", "dest-uri": "amqp://", "dest-queue": "to"}
+            apis[0].put(f"/parameters/shovel/%2F/{name(shovel)}", {"value": value})
+        kit.wait_for("the shovels run", lambda: [one["state"] for one in apis[0].get("/shovels")] == ["running"] * len(shovels))
+        for api in apis:
+            assert [api.get(f"/shovels/vhost/%2F/{name(shovel)}")["name"] for shovel in shovels] == shovels
+            api("GET", "/shovels/vhost/%2F/b", expect=404)
+
+
 def test_more_consumers_than_a_request_names(node):
     """A queue shows all its consumers, also if their ports are too many to be sent along"""
     with kit.connected(node, heartbeat=0) as connection:

@@ -172,8 +172,7 @@ static void note_configured(void *self, json_t *batch)
 void api_missing_links_list(struct request *r, struct answer *a)
 {
     struct comparison c = {r, json_object(), json_array()};
-    links_here(r->http, (struct sink){note_reported, &c});
-    peers_each(r, "links", (struct slice){0}, (struct sink){note_reported, &c});
+    stat_rows_each(r, links_here, "links", (struct stat_scope){0}, (struct sink){note_reported, &c});
     configured_links_each(r->http, (struct sink){note_configured, &c});
     json_decref(c.reported);
     answer_json(a, c.missing);

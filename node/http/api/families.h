@@ -40,7 +40,7 @@ void certificates_each(struct http *h, certificate_found *found, void *arg);
 json_t *integrity_here(struct http *h, bool starts_pass);
 json_t *integrity_of_question(struct http *h, struct slice name, bool starts_pass);
 json_t *moves_here(struct http *h); /* what has still to move, if this node knows */
-void links_here(struct http *h, struct sink sink); /* shovels and federation links that run on this node */
+stat_source links_here; /* shovels and federation links that run on this node */
 void link_cleanups_here(struct http *h, struct sink sink); /* the queues of former links that this node is removing */
 /* at_leader.c, for queue_move.c and queue_replay.c. One answer is half a second's work on the shard of the queue's group, which
  * is returned: `step` is called there until it is over. Once `stops` is set it begins nothing new. */

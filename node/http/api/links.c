@@ -35,23 +35,23 @@ static void filter_status(void *self, json_t *batch)
     f->next.add(f->next.self, batch);
 }
 
-static void status_here(struct http *h, struct status_filter filter)
+static void status_here(struct http *h, struct slice name, struct status_filter filter)
 {
     const struct http_links *links = links_of(h);
     struct buf text = {0};
     if (links) links->status(links->self, &text);
-    sink_add_text(buf_slice(&text), (struct sink){filter_status, &filter});
+    sink_add_text_with(buf_slice(&text), name, (struct sink){filter_status, &filter});
     buf_close(&text);
 }
 
-void links_here(struct http *h, struct sink sink)
+void links_here(const struct stat_query *query, struct sink sink)
 {
-    status_here(h, (struct status_filter){false, sink});
+    status_here(query->http, query->scope.name, (struct status_filter){false, sink});
 }
 
 void link_cleanups_here(struct http *h, struct sink sink)
 {
-    status_here(h, (struct status_filter){true, sink});
+    status_here(h, (struct slice){0}, (struct status_filter){true, sink});
 }
 
 void link_restart_here(struct http *h, struct slice kind, struct slice vhost, struct slice name, struct slice upstream)
@@ -99,19 +99,13 @@ static json_t *keep_seen(struct request *r, json_t *all, bool federation)
     return all;
 }
 
-static void each_link(struct request *r, struct sink sink)
-{
-    links_here(r->http, sink);
-    peers_each(r, "links", (struct slice){0}, sink);
-}
-
 /* Returns the links that the path names. */
 static json_t *find_links(struct request *r, bool federation)
 {
     json_t *found = json_array();
     struct selection named = {NULL, federation ? "id" : "name", r->captures[1], .next = sink_of_array(found)};
     struct selection in_vhost = {NULL, "vhost", r->captures[0], .next = selection_sink(&named)};
-    each_link(r, selection_sink(&in_vhost));
+    stat_rows_each(r, links_here, "links", (struct stat_scope){.name = r->captures[1]}, selection_sink(&in_vhost));
     return keep_seen(r, found, federation);
 }
 
@@ -130,7 +124,7 @@ static void answer_list(struct request *r, json_t *(*keep)(struct request *r, js
     struct listing l;
     if ((r->captures[0].data && !vhost_answer(r, r->captures[0], a)) || !listing_open(&l, r, a)) return;
     listing_begin(&l, "vhost,name");
-    each_link(r, listing_prepared_sink(&l, keep));
+    stat_rows_each(r, links_here, "links", (struct stat_scope){0}, listing_prepared_sink(&l, keep));
     listing_finish(&l, l.count, l.count, a);
 }
 

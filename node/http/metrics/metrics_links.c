@@ -172,7 +172,7 @@ bool scrape_links(struct scrape *s, struct exposition *e)
              "Messages queued in this cluster for a downstream cluster's federation link"},
             {"link_configured", NULL,
              "1 for each link that some node should run. The kind `policy` is an upstream that a policy names, and that is missing"}}};
-    links_here(s->http, (struct sink){add_links, &m});
+    links_here(&(struct stat_query){.http = s->http}, (struct sink){add_links, &m});
     downstreams_here(s->http, (struct sink){add_downstreams, &m});
     configured_links_each(s->http, (struct sink){add_configured, &m.gauges[CONFIGURED_GAUGE]});
     for (unsigned g = 0; g < GAUGES; g++) {

@@ -20,3 +20,27 @@ size_t sink_add_text(struct slice text, struct sink sink)
     sink.add(sink.self, batch);
     return at;
 }
+
+/* Returns the position after the object that begins at `at`. */
+static size_t skip_object(struct slice text, size_t at)
+{
+    bool is_in_string = false;
+    for (size_t depth = 0; at < text.size; at++) {
+        uint8_t c = text.data[at];
+        if (c == '"') is_in_string = !is_in_string;
+        else if (is_in_string) at += c == '\\';
+        else if (c == '{') depth++;
+        else if (c == '}' && !--depth) return at + 1;
+    }
+    return text.size;
+}
+
+void sink_add_text_with(struct slice text, struct slice word, struct sink sink)
+{
+    for (size_t at = 0, end; at + 1 < text.size; at = end) {
+        end = skip_object(text, at + 1);
+        struct slice item = slice_of(text.data + at, end - at); /* It begins with the comma or the bracket. */
+        bool has_escapes = memchr(item.data, '\\', item.size) != NULL;
+        if (!word.size || has_escapes || memmem(item.data, item.size, word.data, word.size)) sink_add_text(item, sink);
+    }
+}

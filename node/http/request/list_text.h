@@ -9,4 +9,7 @@
  * incomplete or invalid, and returns how many bytes it has used. A later call can continue there, with more of the text. */
 size_t sink_add_text(struct slice text, struct sink sink);
 
+/* Passes the objects of a complete list to `sink`, but does not parse those whose text shows that they have no string `word`. */
+void sink_add_text_with(struct slice text, struct slice word, struct sink sink);
+
 #endif
