@@ -175,6 +175,8 @@ uint64_t disk_room_catch_up_space(const struct disk_room *r, bool is_needed)
 uint64_t disk_room_reserve(const struct disk_room *r, uint64_t held)
 {
     uint64_t bytes = (r->checkpoint_log_bytes + r->log_file_size) * DISK_ROOM_RESERVE_CHECKPOINTS * r->shard_count;
+    /* With many queues, a checkpoint writes far more than its part of the log. */
+    if (bytes < r->unsaved_bytes * DISK_ROOM_RESERVE_CHECKPOINTS) bytes = r->unsaved_bytes * DISK_ROOM_RESERVE_CHECKPOINTS;
     if (r->limit) bytes = least(bytes, r->limit / 3 * 2);
     uint64_t smallest = bytes / 4;
     if (r->transfer_waits) return least(held, smallest);

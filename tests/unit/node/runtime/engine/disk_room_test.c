@@ -259,6 +259,15 @@ static void the_reserve_covers_the_checkpoints_of_every_shard(void **state)
     assert_int_equal(disk_room_reserve(&r, 0), 3 * bytes);
 }
 
+static void the_reserve_grows_with_the_next_checkpoint(void **state)
+{
+    (void)state;
+    struct disk_room r = {.free_bytes = 100 * GIB, .limit = GIB, .log_file_size = MIB, .checkpoint_log_bytes = MIB, .shard_count = 1};
+    uint64_t held = disk_room_reserve(&r, 0);
+    r.unsaved_bytes = 10 * held;
+    assert_true(disk_room_reserve(&r, held) / 2 >= r.unsaved_bytes);
+}
+
 static void the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log(void **state)
 {
     (void)state;
@@ -298,6 +307,7 @@ int main(void)
         cmocka_unit_test(an_admitted_message_can_be_forwarded),
         cmocka_unit_test(a_running_checkpoint_does_not_widen_the_overdraft),
         cmocka_unit_test(the_reserve_covers_the_checkpoints_of_every_shard),
+        cmocka_unit_test(the_reserve_grows_with_the_next_checkpoint),
         cmocka_unit_test(the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log),
         cmocka_unit_test(bounds_travel_as_exponents),
     };
