@@ -170,8 +170,13 @@ static void delete_retired_replicas(struct sim_node *n)
     for (size_t i = 0; (name = disk_name(n->disk, "/retired/", i));) {
         char path[256];
         snprintf(path, sizeof path, "%s", name);
-        if (!disk_file_size(n->disk, path) || fs->unlink(fs, path, NULL)) i++;
-        else exception_if("retired-replica-deleted", true);
+        if (!disk_file_size(n->disk, path) || fs->unlink(fs, path, NULL)) {
+            i++;
+            continue;
+        }
+        exception_if("retired-replica-deleted", true);
+        *strrchr(path, '/') = 0;
+        fs->sync_dir(fs, path, NULL); /* No real disk reuses the space of a file that a power cut can bring back. */
     }
 }
 
