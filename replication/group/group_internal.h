@@ -143,6 +143,7 @@ struct group_damage {
     uint64_t held_until_ms; /* It applies nothing and starts no election before; 0: it is not held. */
     uint8_t source;         /* the peer whose turn it was last */
     uint64_t closed_peers;  /* bit per node: it is being rebuilt, and has not answered a Raft message since */
+    uint64_t other_copies;  /* See group_other_copies(). It is 0 once the old copy is deleted. */
     uint64_t permit_ms;     /* No permit is given before. */
 };
 
@@ -392,6 +393,7 @@ void repair_close(struct group *g);                 /* The store must be idle. *
 
 /* rebuild.c */
 void rebuild_break(struct group *g, const struct err *err);
+void rebuild_replace(struct group *g); /* A snapshot fits only in place of the files. Stops the replica if that is safe. */
 bool rebuild_is_wanted(const struct group *g);
 void rebuild_turn(struct group *g);
 void rebuild_note_closed(struct group *g, uint8_t node);
@@ -399,6 +401,7 @@ void rebuild_hold(struct group *g); /* See group_params.awaits_source. */
 /* For the stand-in. */
 void rebuild_open(struct group *g);
 void rebuild_hear(struct group *g, const struct core_message *m);
+bool rebuild_hears_leader(const struct group *g);
 void rebuild_fetch_turn(struct group *g);
 
 /* group.c: the parts of group_transfer() */

@@ -1,4 +1,4 @@
-/* Rebuilds a replica whose state is lost, from a peer's checkpoint
+/* Rebuilds a replica from a peer's checkpoint, because its state is lost or the checkpoint fits only in place of its files
  * (docs/internals/decisions/0029-repair-from-peers.md).
  *
  * The replica stops, and its owner opens a stand-in for it on a staged store (group_params.rebuilds). The stand-in takes
@@ -36,6 +36,40 @@ void rebuild_break(struct group *g, const struct err *err)
     g->damage.stop_at_ms = g->now_ms + HAND_OVER_MS;
     group_wake(g);
     g->params.io->broken(g->params.io->self, g->params.id, err);
+}
+
+/* An intact copy is given up only while two other servers have the data. The leader's majority may include a witness. */
+static bool has_two_other_copies(const struct group *g, uint64_t servers)
+{
+    int count = 0;
+    for (; servers; servers &= servers - 1) count += g->params.io->connected(g->params.io->self, (uint8_t)__builtin_ctzll(servers));
+    return count >= 2;
+}
+
+/* It needs no permit: the leader has offered a checkpoint that the others have committed without this replica. */
+void rebuild_replace(struct group *g)
+{
+    uint64_t servers = 0;
+    CHECK(!g->params.rebuilds);
+    if (g->dropped || g->leading || core_state(g->core) != CORE_FOLLOWER || g->damage.is_broken || g->damage.held_until_ms) return;
+    for (const struct group_member *m = g->members; m < g->members + g->member_count; m++)
+        if (m->role == GROUP_VOTER && m->node != g->params.node && !witness_is(g, m->node)) servers |= UINT64_C(1) << (m->node & 63);
+    if (!has_two_other_copies(g, servers)) return;
+    g->damage.other_copies = servers;
+    stop(g);
+}
+
+uint64_t group_other_copies(const struct group *g)
+{
+    return g->damage.other_copies;
+}
+
+void group_rely_on_copies(struct group *g, uint64_t servers)
+{
+    CHECK(g->params.rebuilds);
+    CHECK(servers);
+    g->damage.other_copies = servers;
+    g->heard_ms = g->now_ms;
 }
 
 void group_request_repair(struct group *g, const char *reason)
@@ -193,13 +227,22 @@ bool rebuild_accepts_offer(const struct group *g, uint64_t index)
     return index >= least_index(g) && !(g->installs && g->installs->receiving);
 }
 
+static bool leader_is_silent(const struct group *g)
+{
+    return g->now_ms >= g->heard_ms + 2 * (uint64_t)GROUP_IDLE_MS;
+}
+
+bool rebuild_hears_leader(const struct group *g)
+{
+    return g->hint_leader && !leader_is_silent(g);
+}
+
 /* The leader is asked more often than the others: it keeps the entries that follow its checkpoint, so no second transfer
  * is needed. The members are not known without a manifest, so every node takes its turn. */
 static uint8_t next_source(struct group *g)
 {
     struct group_damage *d = &g->damage;
-    bool hears_leader = g->hint_leader && g->now_ms < g->heard_ms + 2 * (uint64_t)GROUP_IDLE_MS;
-    if (hears_leader && ++d->requests % 4) return g->hint_leader;
+    if (rebuild_hears_leader(g) && ++d->requests % 4) return g->hint_leader;
     for (unsigned step = 0; step < 64; step++) {
         d->source = (d->source + 1) & 63;
         if (witness_is(g, d->source)) continue;
@@ -252,13 +295,23 @@ void rebuild_end(struct group *g)
     if (!g->dropped) stop(g);
 }
 
+/* Only a leader proves that the others are still a majority. */
+static bool must_keep_old_copy(const struct group *g)
+{
+    if (!g->damage.other_copies || snapshot_installing(g)) return false;
+    return leader_is_silent(g) || !has_two_other_copies(g, g->damage.other_copies) || group_lacks_space(g);
+}
+
 void rebuild_fetch_turn(struct group *g)
 {
     struct group_damage *d = &g->damage;
     const struct incoming *in = &installs(g)->in;
     snapshot_turn(g);
     if (g->dropped) return;
-    if (installs(g)->receiving) {
+    if (must_keep_old_copy(g)) {
+        d->wants_replay = true;
+        stop(g);
+    } else if (installs(g)->receiving) {
         bool is_gone = !g->params.io->connected(g->params.io->self, in->node);
         d->stop_at_ms = g->now_ms + NO_SOURCE_MS;
         if (!snapshot_installing(g) && (is_gone || g->now_ms > in->data_ms + SOURCE_SILENT_MS)) incoming_close(g);

@@ -169,10 +169,20 @@ static void rebuild_other_history(struct group *g)
     installs(g)->in.abandoned = true;
 }
 
+/* The first failure frees the node's spare files and asks for a newer checkpoint, which is cheaper than a rebuild. */
+static bool must_replace_old_copy(struct group *g)
+{
+    const struct incoming *in = &installs(g)->in;
+    if (!g->params.id || g->params.rebuilds || !in->is_dispensable || !installs(g)->pause_ms) return false;
+    return g->snapshot_index && transfer_sink_fits_in_place(in->sink, buf_slice(&in->manifest));
+}
+
 static void on_written(void *arg, const struct err *err)
 {
     struct group *g = arg;
     installs(g)->in.data_ms = g->now_ms;
+    if (transfer_sink_has_removed_old(installs(g)->in.sink)) g->damage.other_copies = 0;
+    if (err && err->code == ERR_NO_SPACE && must_replace_old_copy(g)) rebuild_replace(g);
     if (err && transfer_sink_has_other_history(installs(g)->in.sink)) rebuild_other_history(g);
     else if (err) want_a_newer_one(g, err, transfer_sink_rejected_file(installs(g)->in.sink));
     incoming_turn(g);
@@ -189,7 +199,7 @@ static void on_rebuild_planned(void *arg, const struct err *err)
 /* Only a leader says whether the group needs the replica. A stand-in that hears one asks it again soon. */
 static bool is_dispensable(struct group *g)
 {
-    bool hears_leader = g->params.rebuilds && g->hint_leader && g->now_ms < g->heard_ms + 2 * (uint64_t)GROUP_IDLE_MS;
+    bool hears_leader = g->params.rebuilds && rebuild_hears_leader(g);
     return installs(g)->in.is_dispensable || (hears_leader && g->hint_leader != installs(g)->in.node);
 }
 
@@ -406,7 +416,7 @@ void incoming_turn(struct group *g)
      * the log is put in order by the manifest (reconcile_log()), which is durable. */
     bool logged = in->stage == TELLING_CORE && in->lsn &&
                   (log_durable(g->params.log) >= in->lsn || log_waits_for_room(g->params.log));
-    if (logged && runs_idle(g->params.store)) { /* what is behind it was applied just before */
+    if (logged && store_prepare_install(g->params.store)) { /* what is behind it was applied just before */
         finish_install(g);
         return;
     }

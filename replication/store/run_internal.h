@@ -105,6 +105,7 @@ struct runs {
     bool has_replaced; /* See runs_have_replaced(). */
     bool waits_for_log; /* The job has its batches, but the log has yet to sync what they borrow. */
     struct err err; /* of the job */
+    uint64_t kept_bytes; /* that the job must leave free; 0: it does not look */
     uint64_t unwritten;
     uint64_t now_ms, again_ms;
     uint64_t rounds;         /* jobs that wrote all that they had */
@@ -165,6 +166,8 @@ bool run_line_matches(const struct run_line *line, const uint8_t *data); /* `dat
 /* run_write.c */
 void run_buffer_close(struct run_buffer *b);
 void run_close_files(struct run *r);
+/* If the last write has found no space, forgets all that is unwritten. The machine must be restored next. */
+void runs_discard_unwritten(struct store *store);
 /* What the next manifest says of them, and into `unsynced` the numbers of those that must be synced before. */
 uint32_t runs_name(struct store *store, struct buf *named, struct buf *unsynced);
 void runs_unname(struct store *store);                          /* that manifest is durable, or will never be */

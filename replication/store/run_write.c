@@ -4,6 +4,7 @@
 
 #include "base/crc32.h"
 #include "replication/store/store_internal.h"
+#include "replication/store/transfer.h"
 
 enum {
     BURST_BYTES = 1 << 20, /* A burst ends when no more than this is unwritten, ... */
@@ -93,10 +94,28 @@ static int write_run(struct run *r, struct err *err)
                                         err);
 }
 
+/* A replica that catches up can only estimate how many streams copy a message, and here the size is exact. A disk that another
+ * program has taken below the bound relies on its reserve instead. */
+static int check_space(struct store *store)
+{
+    struct runs *runs = &store->runs;
+    struct fs *fs = store->params.fs;
+    uint64_t free_bytes, needed = runs->kept_bytes;
+    if (!runs->kept_bytes || !fs->free_bytes || fs->free_bytes(fs, store->directory, &free_bytes, NULL)) return 0;
+    LIST_FOR(&runs->writing, link) {
+        const struct run *r = LIST_ITEM(link, struct run, dirty_link);
+        if (!r->retired) needed += r->writing.bytes;
+    }
+    if (free_bytes >= needed || free_bytes < runs->kept_bytes) return 0;
+    return (int)err_set(&runs->err, ERR_NO_SPACE, "the streams need %llu KiB of free disk space, but only %llu KiB are free",
+                        (unsigned long long)(needed >> 10), (unsigned long long)(free_bytes >> 10));
+}
+
 static void run_writing(struct job *job)
 {
     struct runs *runs = LIST_ITEM(job, struct runs, job);
     size_t written = 0;
+    if (check_space(LIST_ITEM(runs, struct store, runs))) return;
     LIST_FOR(&runs->writing, link) {
         struct run *r = LIST_ITEM(link, struct run, dirty_link);
         bool was_open = r->data;
@@ -166,6 +185,13 @@ static bool waits_for_log(struct store *store)
     return false;
 }
 
+/* A small write to a disk that is far from its limit is not worth a system call. */
+static uint64_t bytes_to_leave_free(const struct store *store)
+{
+    const struct store_disk *disk = store->params.disk;
+    return disk && (disk->spare_bytes || store->runs.unwritten > BURST_BYTES) ? transfer_kept_bytes(disk->free_limit) / 2 : 0;
+}
+
 /* If the job has to wait, store_note_durable() or runs_turn() submits it. */
 static void submit(struct store *store)
 {
@@ -175,6 +201,7 @@ static void submit(struct store *store)
     LIST_FOR(&runs->writing, link) loans_pin(store, &LIST_ITEM(link, struct run, dirty_link)->writing.borrowed);
     runs->busy = true;
     runs->job.bytes = runs->unwritten;
+    runs->kept_bytes = bytes_to_leave_free(store);
     runs->err.code = ERR_OK;
     store->reads++;
     executor_submit(store->params.run_executor, &runs->job);
@@ -186,6 +213,43 @@ void store_note_durable(struct store *store)
 }
 
 static void begin_writing(struct store *store);
+
+/* May free a run that waits in `writing`. */
+static void give_up_writing(struct run *r)
+{
+    r->store->runs.unwritten -= r->writing.bytes + r->filling.bytes;
+    buffer_clear(&r->writing);
+    buffer_clear(&r->filling);
+    list_remove(&r->dirty_link);
+    run_release(r);
+}
+
+/* The deletion of a stream must help even if its data is what does not fit. */
+static void skip_dropped(struct runs *runs)
+{
+    for (struct list *link = runs->writing.next; link != &runs->writing;) {
+        struct run *r = LIST_ITEM(link, struct run, dirty_link);
+        link = link->next;
+        if (!r->live && !r->replaced && r->users == 1) give_up_writing(r);
+    }
+}
+
+void runs_discard_unwritten(struct store *store)
+{
+    struct runs *runs = &store->runs;
+    if (runs->busy || runs->err.code != ERR_NO_SPACE) return;
+    CHECK(!runs->held);
+    while (!list_empty(&runs->dirty)) {
+        struct run *r = LIST_ITEM(runs->dirty.next, struct run, dirty_link);
+        r->users++;
+        give_up_writing(r);
+    }
+    while (!list_empty(&runs->writing)) give_up_writing(LIST_ITEM(runs->writing.next, struct run, dirty_link));
+    runs->err.code = ERR_OK;
+    runs->again_ms = 0;
+    runs->waits_for_log = false;
+    if (store->params.disk && store->params.disk->bursting == store) store->params.disk->bursting = NULL;
+}
 
 static void on_written(struct job *job)
 {
@@ -200,6 +264,7 @@ static void on_written(struct job *job)
         runs->held = NULL;
         if (held) store_checkpoint_fail(held, &runs->err);
         if (runs->err.code != ERR_NO_SPACE) store_fail(store, &runs->err);
+        else skip_dropped(runs);
         return;
     }
     while (!list_empty(&runs->writing)) {

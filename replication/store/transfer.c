@@ -246,6 +246,7 @@ struct transfer_sink {
     bool avoids_alarm, bounds_overdraft;
     bool is_verifying;           /* see transfer_sink_plan_rebuild() */
     bool must_verify;            /* the result of run_plan_rebuild() */
+    bool has_removed_old;
     uint64_t reserved_bytes; /* that the running write must leave free */
     uint64_t free_bytes;     /* before the last write */
     bool in_doubt;    /* not finished, but the manifest may be the one that a restart finds, or a run is lost */
@@ -587,6 +588,7 @@ static void begin_second_pass(struct transfer_sink *sink)
 {
     CHECK(sink->store->params.staged);
     sink->is_verifying = sink->must_verify = false;
+    sink->has_removed_old = true;
     forget_deleted(sink);
     sink->at_file = 0;
     sink->received_bytes = 0;
@@ -652,6 +654,31 @@ void transfer_sink_plan_rebuild(struct transfer_sink *sink, transfer_sink_cb don
 bool transfer_sink_is_verifying(const struct transfer_sink *sink)
 {
     return sink->is_verifying;
+}
+
+bool transfer_sink_has_removed_old(const struct transfer_sink *sink)
+{
+    return sink->has_removed_old;
+}
+
+static uint64_t largest_file_bytes(const struct manifest *m)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < m->segment_count; i++) bytes = u64_max(bytes, manifest_segment(m, i).size);
+    for (uint32_t run = RUN_FILE; run < (RUN_FILE | 2 * m->run_count); run += 2)
+        bytes = u64_max(bytes, (uint64_t)run_file_size(m, run | RUN_FILE_INDEX) + run_file_size(m, run | RUN_FILE_DATA));
+    return bytes;
+}
+
+bool transfer_sink_fits_in_place(const struct transfer_sink *sink, struct slice manifest)
+{
+    struct manifest m;
+    CHECK(sink->err.code == ERR_NO_SPACE);
+    if (manifest_decode(manifest, &m, NULL)) return false;
+    uint64_t limit = transfer_free_limit(sink->store), stored = store_disk_bytes(sink->store);
+    uint64_t old_bytes = stored - u64_min(stored, store_unwritten_bytes(sink->store));
+    if (sink->free_bytes < transfer_kept_bytes(limit) + largest_file_bytes(&m)) return false;
+    return sink->free_bytes + old_bytes >= limit + bytes_before(&m, 0);
 }
 
 void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range, struct slice bytes,
@@ -801,6 +828,13 @@ void store_installing(const struct store *store, struct store_manifest *manifest
     struct manifest m;
     CHECK(manifest_decode(buf_slice(&store->installing), &m, NULL) == 0);
     *manifest = (struct store_manifest){m.index, m.term, m.configuration_index, m.configuration, m.machine};
+}
+
+bool store_prepare_install(struct store *store)
+{
+    CHECK(store->installing.size);
+    runs_discard_unwritten(store);
+    return runs_idle(store);
 }
 
 void store_install(struct store *store)

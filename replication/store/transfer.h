@@ -80,6 +80,10 @@ void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range
  * files only when all were intact. */
 void transfer_sink_plan_rebuild(struct transfer_sink *sink, transfer_sink_cb done, void *arg);
 bool transfer_sink_is_verifying(const struct transfer_sink *sink); /* It is in the first of these two passes. */
+bool transfer_sink_has_removed_old(const struct transfer_sink *sink); /* It is in the second. */
+/* After a write has failed with ERR_NO_SPACE, returns whether such a rebuild from `manifest`, as the source has it, would end with
+ * the disk's `free_limit` free. */
+bool transfer_sink_fits_in_place(const struct transfer_sink *sink, struct slice manifest);
 /* After a write has failed: the file that arrived damaged, as in struct transfer_range; 0 for any other failure. */
 uint32_t transfer_sink_rejected_file(const struct transfer_sink *sink);
 bool transfer_sink_complete(const struct transfer_sink *sink); /* every byte is written */
@@ -95,6 +99,9 @@ void transfer_sink_close(struct transfer_sink *sink);
 
 bool store_has_runs(const struct store *store); /* which a transfer would reuse */
 
+/* Call it right before store_install(), which must not happen until it has returned true. It drops the stream data that found no
+ * space, because the checkpoint supersedes it. */
+bool store_prepare_install(struct store *store);
 /* What that manifest says, before store_install(). */
 void store_installing(const struct store *store, struct store_manifest *manifest);
 /* The manifest that transfer_sink_finish() made durable becomes the one that store_manifest() shows; old segments go

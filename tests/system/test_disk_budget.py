@@ -364,6 +364,65 @@ def test_a_needed_node_keeps_its_bound(streams):
         assert kit.queue_facts(first, "target-0")["messages"] == len(bodies) + 2
 
 
+def test_a_returning_node_replaces_its_old_copy():
+    """The new copy fits only in place of the old one, which the node gives up only while the others have a majority"""
+    old, new = ([b"%s%*d" % (name, 100000, number) for number in range(230)] for name in (b"old", b"new"))
+    with with_small_disk(3, {"cluster.groups": 1}) as (cluster, small):
+        first, second = cluster.nodes[:2]
+        with kit.connected(first) as client:
+            kit.declare(client, "backlog")
+            kit.lead(cluster, "backlog", first)
+            kit.publish(client, "backlog", old, window=5)
+            kit.wait_for("a checkpoint", lambda: segment_bytes(small) > 20 * MIB)
+            kit.kill(small)
+            client.call(1, "queue.purge", queue="backlog")
+            kit.publish(client, "backlog", new, window=5)
+        (small.dir / "data" / "other.log").write_bytes(bytes(max(0, free_bytes(small) - DISK_FREE_LIMIT - 4 * MIB)))
+        kit.kill(second)
+        small.start()
+        kit.wait_for("two attempts", lambda: kit.read_log(small).count("transfer_write_failed") > 1)
+        assert "replica replacing" not in kit.read_log(small) and segment_bytes(small) > 20 * MIB
+        seen = []
+        with repeating(lambda: seen.append(free_bytes(small))):
+            kit.start(cluster, second)
+            kit.wait_for_log(small, "replica rebuilt")
+            kit.wait_for("the node has caught up", lambda: kit.has_all(small, "backlog"))
+        assert min(seen) >= DISK_FREE_LIMIT // 8, "the least free space"
+        kit.lead(cluster, "backlog", small)
+        with kit.connected(small) as client:
+            assert kit.bodies_of(kit.consume(client, "backlog", len(new), prefetch=10)) == new
+
+
+def test_new_streams_leave_the_bound_of_a_returning_node():
+    """The node cannot know how many copies a missed message has. It catches up when the streams are deleted"""
+    with with_small_disk(3, {"wal.size": 128 * MIB, "checkpoint.log_bytes": 64 * MIB}) as (cluster, small):
+        first = cluster.nodes[0]
+        with kit.connected(first) as client:
+            declare_fan_out(client, 1, STREAM)
+            kit.publish(client, "", [b"before"], exchange="amq.fanout")
+            kit.wait_for("the node is current", lambda: kit.has_all(small, "target-0"))
+            kit.kill(small)
+            names = [f"new-{number}" for number in range(240)]
+            for name in names:
+                kit.declare(client, name, arguments=STREAM)
+            group = kit.queue_facts(first, "target-0")["group"]
+            for name in names:
+                if kit.queue_facts(first, name)["group"] == group:
+                    client.call(1, "queue.bind", queue=name, exchange="amq.fanout")
+            kit.publish(client, "", [bytes(7000)] * 140, exchange="amq.fanout")
+            (small.dir / "data" / "other.log").write_bytes(bytes(free_bytes(small) - 2 * DISK_FREE_LIMIT))
+            seen = []
+            with repeating(lambda: seen.append(free_bytes(small))):
+                small.start()
+                kit.wait_for("the copies do not fit", lambda: min(seen, default=MIB) < MIB or "the streams need" in kit.read_log(small))
+                for name in names:
+                    client.call(1, "queue.delete", queue=name)
+                kit.publish(client, "", [b"after"], exchange="amq.fanout")
+                kit.wait_for("the node has caught up", lambda: kit.has_all(small, "target-0"))
+                kit.wait_for("the copies are gone", lambda: len(list(small.dir.glob(f"data/groups/{group}/run-*.data"))) == 1)
+            assert min(seen) >= DISK_FREE_LIMIT // 8, "the least free space"
+
+
 @pytest.mark.parametrize("size", [10000, 2 * MIB])
 def test_a_standby_keeps_its_limit(size):
     """A fan-out to streams that fits only on the primary waits there"""

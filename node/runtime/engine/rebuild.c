@@ -1,4 +1,4 @@
-/* Closes a replica whose state is lost, lets a stand-in fetch a peer's checkpoint, and opens the replica again
+/* Closes a replica whose files must be replaced, lets a stand-in fetch a peer's checkpoint, and opens the replica again
  * (docs/internals/decisions/0029-repair-from-peers.md). The replica's log and vote are never touched. */
 #include "replication/group/rebuild.h"
 #include "base/check.h"
@@ -73,6 +73,14 @@ void rebuild_begin(struct engine *e, uint32_t group, const struct err *cause)
     open_stand_in(e, group);
 }
 
+static void begin_replacing(struct engine *e, uint32_t group, uint64_t other_copies)
+{
+    engine_note(e, LOG_WARN,
+                "replica replacing group=%u action=\"a snapshot fits only in place of this replica, so the node rebuilds it\"", group);
+    open_stand_in(e, group);
+    if (e->groups[group].group) group_rely_on_copies(e->groups[group].group, other_copies);
+}
+
 void rebuild_broken(struct engine *e, uint32_t group, const struct err *err)
 {
     if (has_peers(e)) engine_note(e, LOG_ERROR, "replica broken group=%u error=\"%s\"", group, err->text);
@@ -99,6 +107,7 @@ static void close_replica(struct engine *e, uint32_t group)
 {
     struct log_group_state state;
     struct err cause;
+    uint64_t other_copies = group_other_copies(e->groups[group].group);
     e->rebuilds[group].replays = group_wants_replay(e->groups[group].group);
     if (broker_group(e->broker, group)) broker_remove_group(e->broker, group);
     engine_witness_degraded(e, group, false);
@@ -107,6 +116,7 @@ static void close_replica(struct engine *e, uint32_t group)
     e->rebuilds[group].durable_at = log_append_vote(e->log, group, state.term, state.voted_for);
     err_set(&cause, ERR_CORRUPT, "the replica's state is damaged");
     if (e->rebuilds[group].replays) rebuild_set_stage(e, group, REBUILD_CLOSED);
+    else if (other_copies) begin_replacing(e, group, other_copies);
     else rebuild_begin(e, group, &cause);
 }
 
@@ -132,6 +142,7 @@ static void swap_files(struct engine *e, uint32_t group)
 {
     struct swap *s = mem_alloc(sizeof *s);
     *s = (struct swap){.job = {.run = run_swap, .done = on_swapped}, .engine = e, .group = group};
+    e->rebuilds[group].replays = group_wants_replay(e->groups[group].group);
     replica_directory(e, group, s->directory, sizeof s->directory);
     replica_close(e, group);
     rebuild_set_stage(e, group, REBUILD_SWAPPING);

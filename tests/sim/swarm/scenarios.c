@@ -413,6 +413,7 @@ const struct scenario *scenario_find(const char *name)
                                                 {"rebuild-in-pieces", rebuild_in_pieces, true, false},
                                                 {"held-queue", held_queue, false, false},
                                                 {"full-rebuild", full_rebuild, true, false},
+                                                {"outdated-copy", full_rebuild, false, false},
                                                 {"snapshots", reverts, false, false},
                                                 {"rejections", rejections, false, false},
                                                 {"jms", jms, false, false}};
@@ -443,7 +444,7 @@ void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
     if (scenario->run == rebuild_in_pieces) plan_pair_with_pieces(plan);
     if (scenario->run == rejections) plan_rejections(plan);
     if (scenario->run == reverts) reverts_adjust_plan(plan);
-    if (scenario->run == full_rebuild) full_rebuild_adjust_plan(plan);
+    if (scenario->run == full_rebuild) full_rebuild_adjust_plan(plan, scenario->has_witness);
 }
 
 void scenario_run(const struct scenario *scenario, struct swarm *s, void (*tick)(struct swarm *s))

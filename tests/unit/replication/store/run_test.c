@@ -412,6 +412,57 @@ static void a_full_disk_is_waited_for(void **state)
 }
 
 /* The kernel drops what it could not sync, and the next sync would say that all is well. */
+static struct fs *short_disk;
+
+static int get_free_bytes(struct fs *fs, const char *path, uint64_t *bytes, struct err *err)
+{
+    (void)fs;
+    return short_disk->free_bytes(short_disk, path, bytes, err);
+}
+
+/* Leaves so many bytes more than an eighth of the limit, and appends a batch that needs more than 1 KiB. */
+static void append_near_the_bound(struct run_bench *r, int spare_bytes)
+{
+    enum { KEPT_BYTES = 1 << 20 };
+    static struct store_disk disk = {.free_limit = 8 * (uint64_t)KEPT_BYTES, .spare_bytes = 1};
+    short_disk = disk_fs(r->b->files.disk);
+    r->b->store->params.disk = &disk;
+    r->b->store->params.fs->free_bytes = get_free_bytes;
+    disk_leave_room(r->b->files.disk, (uint64_t)KEPT_BYTES + spare_bytes);
+    append(r, 2000, 100);
+    settle(r->b, 1);
+}
+
+static void a_write_leaves_an_eighth_of_the_limit(void **state)
+{
+    struct run_bench *r = *state;
+    append_near_the_bound(r, 1024);
+    assert_int_equal(run_written(r->run), 0);
+    disk_leave_room(r->b->files.disk, UINT64_MAX);
+    settle(r->b, 2000);
+    reads_all(r, 2000);
+}
+
+static void a_disk_below_that_bound_takes_writes(void **state)
+{
+    struct run_bench *r = *state;
+    append_near_the_bound(r, -1);
+    reads_all(r, 2000);
+}
+
+static void a_dropped_run_needs_no_space(void **state)
+{
+    struct run_bench *r = *state;
+    append_near_the_bound(r, 1024);
+    append(r, 1, 200);
+    run_drop(r->run);
+    settle(r->b, 2000);
+    assert_true(runs_idle(r->b->store));
+    assert_int_equal(store_unwritten_bytes(r->b->store), 0);
+    checkpoint(r, 3000);
+    assert_false(r->b->failed);
+}
+
 static void a_run_that_could_not_be_synced_ends_the_store(void **state)
 {
     struct run_bench *r = *state;
@@ -529,6 +580,7 @@ static unsigned carry(struct run_bench *from, struct store_bench *to, unsigned m
     run_jobs(to);
     transfer_sink_close(sink);
     transfer_source_close(source);
+    if (complete) store_prepare_install(to->store);
     if (complete) store_install(to->store);
     return ranges;
 }
@@ -572,6 +624,27 @@ static void only_what_is_missing_of_a_run_is_sent(void **state)
     reads_all(&other, r->next);
     blob_unref(other.piece.blob);
     bench_destroy(to);
+}
+
+static void a_transfer_supersedes_what_has_found_no_space(void **state)
+{
+    struct run_bench *r = *state, other = {.b = bench_create()};
+    struct err err;
+    uint64_t kept;
+    append(r, 3, 100);
+    checkpoint(r, 10);
+    other.run = run_begin(other.b->store, 8, 4, 0); /* The source has deleted this stream. */
+    append_near_the_bound(&other, 1024);
+    append(&other, 1, 200);
+    disk_leave_room(other.b->files.disk, 3 << 20);
+    carry(r, other.b, 100, &kept, &err);
+    run_jobs(other.b);
+    assert_true(!err.code && runs_idle(other.b->store));
+    assert_int_equal(store_unwritten_bytes(other.b->store), 0);
+    other.run = run_restore(other.b->store, 7);
+    reads_all(&other, 3);
+    blob_unref(other.piece.blob);
+    bench_destroy(other.b);
 }
 
 /* The receiver has so many batches from the time `ms`. Returns the error of a transfer that compares them. */
@@ -962,6 +1035,10 @@ int main(void)
         T(a_drop_hides_no_failed_sync_from_a_checkpoint),
         T(a_drop_that_only_the_cache_knows_is_written_again_at_start),
         T(a_full_disk_is_waited_for),
+        T(a_write_leaves_an_eighth_of_the_limit),
+        T(a_disk_below_that_bound_takes_writes),
+        T(a_dropped_run_needs_no_space),
+        T(a_transfer_supersedes_what_has_found_no_space),
         T(a_burst_ends_although_more_is_appended),
         T(a_run_that_could_not_be_synced_ends_the_store),
         cmocka_unit_test(a_crash_at_any_operation_leaves_what_the_manifest_says),
