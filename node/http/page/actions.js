@@ -4,7 +4,7 @@ import {count, h} from "./dom.js";
 
 const NAMES_SHOWN_MAX = 5;
 
-/** Thrown by ask() if the user declines. Forms and buttons then end without a message. */
+/** Thrown by ask() if the user declines. That is not shown as an error. */
 export class Declined extends Error {}
 
 /**
@@ -13,7 +13,7 @@ export class Declined extends Error {}
  */
 export function ask(action, vhost, ...effects) {
     const question = vhost === null ? `${action}?` : `${action} in virtual host ${vhost}?`;
-    if (!confirm([question, ...effects.flat().filter(Boolean)].join("\n\n"))) throw new Declined("Cancelled.");
+    if (!confirm([question, ...effects.flat().filter(Boolean)].join("\n\n"))) throw new Declined("Cancelled. Nothing was changed.");
 }
 
 /** Returns "1 message" or "2,000 messages". */
@@ -26,14 +26,18 @@ export function someOf(names) {
     return distinct.slice(0, NAMES_SHOWN_MAX).join(", ") + (more > 0 ? ` and ${count(more)} more` : "");
 }
 
+/** Returns what a question needs from the API, or null. An operator must be able to act even if the broker cannot count. */
+export const lookUp = place => get(place).catch(() => null);
+
 /** Returns sentences for ask() about the messages and consumers that a queue has now. The view's figures may be seconds old. */
 export async function queueEffects(vhost, name) {
-    const q = await get(path("queues", vhost, name));
+    const q = (await lookUp(path("queues", vhost, name))) ?? {};
     const users = someOf((q.consumer_details ?? []).map(consumer => consumer.channel_details?.user).filter(Boolean));
     return [
         typeof q.messages_ready === "number"
             ? `Queue ${name} has ${counted(q.messages_ready, "ready message")} and ${count(q.messages_unacknowledged)} unacknowledged.`
             : `The number of messages in queue ${name} is unknown.`,
+        q.messages_dlx > 0 && `It also holds ${counted(q.messages_dlx, "message")} that another queue has not accepted yet.`,
         typeof q.consumers === "number" && `It has ${counted(q.consumers, "consumer")}${users && ` (logged in as ${users})`}.`,
     ];
 }

@@ -1,12 +1,16 @@
-// Users, virtual hosts, policies, limits, cluster.
+// The Admin tab: its menu, virtual hosts, limits and the cluster.
+import {ask, button, counted, lookUp, someOf} from "./actions.js";
+import {heading, only} from "./admin_common.js";
 import {call, path, tryGet} from "./api.js";
 import {audit} from "./audit.js";
-import {button} from "./actions.js";
-import {count, facts, h, plain, tags, yes} from "./dom.js";
-import {table} from "./table.js";
-import {form} from "./forms.js";
-import {readArguments} from "./values.js";
+import {count, facts, h, plain, tags} from "./dom.js";
+import {addForm, editButton, rowButtons} from "./editor.js";
 import {vhostNames} from "./exchanges.js";
+import {form} from "./forms.js";
+import {policies} from "./policies.js";
+import {table} from "./table.js";
+import {users} from "./users.js";
+import {readInteger} from "./values.js";
 import {defaultVhost, inVhost} from "./vhost.js";
 
 const PARTS = [
@@ -19,106 +23,33 @@ const PARTS = [
 ];
 const ADMINISTRATORS_ONLY = ["users", "audit"];
 
-const remove = (place, question, context) =>
-    button(
-        "Delete",
-        async () => {
-            await call("DELETE", place);
-            context.redraw();
-        },
-        true,
-        question,
-    );
-
-// The address can name one object, and the lists then show only what belongs to it.
-const only = (rows, key, name) => rows.filter(row => !name || row[key] === name);
-const heading = (part, all, one, name) =>
-    name ? [h("h1", {}, `${one} ${name}`), h("p", {}, h("a", {href: `#/admin/${part}`}, `All ${all.toLowerCase()}`))] : [h("h1", {}, all)];
-
-async function users(context, [name]) {
-    const [list, rights, topics, vhosts] = await Promise.all([
-        tryGet("users", []),
-        tryGet("permissions", []),
-        tryGet("topic-permissions", []),
-        vhostNames(),
-    ]);
-    const shown = only(list, "name", name),
-        names = shown.map(u => u.name);
-    return [
-        ...heading("users", "Users", "User", name),
-        ...userList(shown, rights, context),
-        ...rightsOf("permissions", "Permissions", RIGHTS, only(rights, "user", name), names, vhosts, context),
-        ...rightsOf("topic-permissions", "Topic permissions", TOPIC_RIGHTS, only(topics, "user", name), names, vhosts, context),
-    ];
-}
-
-function userList(list, rights, context) {
-    const words = value => tags(Array.isArray(value) ? value : String(value ?? "").split(","));
-    return [
-        table(list, [
-            {title: "Name", name: true, cell: u => u.name},
-            {title: "Tags", cell: u => words(u.tags)},
-            {title: "Can access virtual hosts", cell: u => tags(rights.filter(r => r.user === u.name).map(r => r.vhost))},
-            {title: "Has password", cell: u => yes(u.password_hash, "yes")},
-            {title: "", cell: u => context.may.changeAccounts && remove(path("users", u.name), `Delete user ${u.name}?`, context)},
-        ]),
-        context.may.changeAccounts && form(
-            "Add / update a user",
-            [
-                {name: "name", label: "Name", required: true},
-                {name: "password", label: "Password", type: "password"},
-                {name: "tags", label: "Tags", hint: "administrator, monitoring, policymaker, management"},
-            ],
-            "Save user",
-            async v => {
-                await call("PUT", path("users", v.name), {password: v.password, tags: v.tags});
-                return "User saved. A user needs permissions to access a virtual host.";
-            },
-        ),
-    ];
-}
-
-const RIGHTS = [
-    {name: "configure", label: "Configure regexp", value: ".*"},
-    {name: "write", label: "Write regexp", value: ".*"},
-    {name: "read", label: "Read regexp", value: ".*"},
-];
-const TOPIC_RIGHTS = [
-    {name: "exchange", label: "Exchange", required: true},
-    {name: "write", label: "Write regexp", value: ".*"},
-    {name: "read", label: "Read regexp", value: ".*"},
-];
-
-/** A table of one kind of permissions, and the form that sets one; `fields` are the columns behind user and vhost. */
-function rightsOf(kind, title, fields, rows, users, vhosts, context) {
-    const what = title.toLowerCase();
-    const mayChange = kind === "permissions" ? context.may.changeAccounts : context.may.changeSettings;
-    return [
-        h("h2", {}, title),
-        table(rows, [
-            {title: "User", cell: r => r.user},
-            {title: "Virtual host", cell: r => r.vhost},
-            ...fields.map(({name, label}) => ({title: label, cell: r => r[name]})),
-            {
-                title: "",
-                cell: r => mayChange && remove(path(kind, r.vhost, r.user), `Clear the ${what} of ${r.user} in ${r.vhost}?`, context),
-            },
-        ]),
-        mayChange && form(
-            `Set ${what}`,
-            [
-                {name: "user", label: "User", options: users},
-                {name: "vhost", label: "Virtual host", options: vhosts, value: defaultVhost()},
-                ...fields,
-            ],
-            `Set ${what}`,
-            async v => {
-                await call("PUT", path(kind, v.vhost, v.user), Object.fromEntries(fields.map(f => [f.name, v[f.name]])));
-                return "Permissions set.";
-            },
-        ),
-    ];
-}
+const VHOST = {
+    noun: "virtual host",
+    keys: [{name: "name", label: "Name", required: true}],
+    fields: [
+        {name: "description", label: "Description", keepsIfEmpty: true},
+        {name: "tags", label: "Tags", keepsIfEmpty: true},
+        {name: "type", label: "Default queue type", options: ["", "classic", "quorum", "stream"], keepsIfEmpty: true},
+    ],
+    list: () => "vhosts?columns=name,description,tags,default_queue_type",
+    place: ({name}) => path("vhosts", name),
+    show: ({name, description = "", tags: words = [], default_queue_type: type = ""}) =>
+        ({name, description, tags: words.join(","), type: type === "undefined" ? "" : type}),
+    body: ({description, tags: words, type}) => ({description, tags: words, default_queue_type: type || "undefined"}),
+    async effects({name}) {
+        const [queues, open] = await Promise.all([
+            lookUp(`${path("queues", name)}?columns=messages`),
+            lookUp(`${path("vhosts", name, "connections")}?columns=user`),
+        ]);
+        const isCounted = queues?.every(q => typeof q.messages === "number");
+        const messages = isCounted ? counted(queues.reduce((sum, q) => sum + q.messages, 0), "message") : "an unknown number of messages";
+        const names = someOf((open ?? []).map(connection => connection.user));
+        return [
+            `This deletes ${queues ? counted(queues.length, "queue") : "all its queues"} with ${messages}, and its exchanges, policies and permissions.`,
+            open && `It closes ${counted(open.length, "connection")}${names && ` (logged in as ${names})`}.`,
+        ];
+    },
+};
 
 async function vhosts(context, [name]) {
     const list = only(await tryGet("vhosts", []), "name", name);
@@ -129,132 +60,59 @@ async function vhosts(context, [name]) {
             {title: "Description", cell: v => v.description ?? ""},
             {title: "Tags", cell: v => tags(v.tags ?? [])},
             {title: "Default queue type", cell: v => v.default_queue_type ?? ""},
-            {title: "Ready", number: true, cell: v => count(v.messages_ready)},
-            {title: "Unacked", number: true, cell: v => count(v.messages_unacknowledged)},
+            {title: "Ready", number: true, cell: v => count(v.omitted_queues ? null : v.messages_ready)},
+            {title: "Unacked", number: true, cell: v => count(v.omitted_queues ? null : v.messages_unacknowledged)},
             {
                 title: "",
-                cell: v =>
-                    v.protected_from_deletion
-                        ? "protected from deletion"
-                        : context.may.changeSettings && remove(path("vhosts", v.name), `Delete virtual host ${v.name} and all its queues and messages?`, context),
+                cell: ({name, protected_from_deletion: isProtected}) =>
+                    isProtected
+                        ? [context.may.changeSettings && editButton(VHOST, {name}), " protected from deletion"]
+                        : context.may.changeSettings && rowButtons(VHOST, {name}, context),
             },
         ]),
-        context.may.changeSettings && form(
-            "Add a new virtual host",
-            [
-                {name: "name", label: "Name", required: true},
-                {name: "description", label: "Description"},
-                {name: "tags", label: "Tags"},
-                {name: "type", label: "Default queue type", options: ["", "classic", "quorum"]},
-            ],
-            "Add virtual host",
-            async v => {
-                await call("PUT", path("vhosts", v.name), {
-                    description: v.description,
-                    tags: v.tags,
-                    ...(v.type ? {default_queue_type: v.type} : {}),
-                });
-                return "Virtual host added.";
-            },
-        ),
+        context.may.changeSettings && addForm(VHOST, "Add a new virtual host", "Add virtual host"),
     ];
 }
 
-async function policies(context, [vhost, name]) {
-    const select = list => (name ? only(only(list, "vhost", vhost), "name", name) : inVhost(list));
-    const names = await vhostNames();
-    const mayChange = kind => (kind === "policies" ? context.may.changePolicies : () => context.may.changeSettings);
-    const of = async (kind, title) => [
-        h("h2", {}, title),
-        table(select(await tryGet(kind, [])), [
-            {title: "Virtual host", cell: p => p.vhost},
-            {title: "Name", name: true, cell: p => p.name},
-            {title: "Pattern", name: true, cell: p => p.pattern},
-            {title: "Apply to", cell: p => p["apply-to"]},
-            {
-                title: "Definition",
-                name: true,
-                cell: p => Object.entries(p.definition ?? {}).map(([k, v]) => h("div", {}, `${k}: ${plain(v)}`)),
-            },
-            {title: "Priority", number: true, cell: p => plain(p.priority)},
-            {title: "", cell: p => mayChange(kind)(p.vhost) && remove(path(kind, p.vhost, p.name), `Delete policy ${p.name}?`, context)},
-        ]),
-        names.some(mayChange(kind)) && form(
-            kind === "policies" ? "Add / update a policy" : "Add / update an operator policy",
-            [
-                {name: "vhost", label: "Virtual host", options: names.filter(mayChange(kind)), value: defaultVhost()},
-                {name: "name", label: "Name", required: true},
-                {name: "pattern", label: "Pattern", required: true, hint: "^orders\\."},
-                {
-                    name: "to",
-                    label: "Apply to",
-                    options: ["all", "queues", "classic_queues", "quorum_queues", "exchanges"],
-                },
-                {name: "priority", label: "Priority", type: "number", value: 0},
-                {name: "definition", label: "Definition", type: "lines", hint: "max-length=10000\nmessage-ttl=60000"},
-            ],
-            "Save policy",
-            async v => {
-                await call("PUT", path(kind, v.vhost, v.name), {
-                    pattern: v.pattern,
-                    "apply-to": v.to,
-                    priority: Number(v.priority),
-                    definition: readArguments(v.definition),
-                });
-                return "Policy saved.";
-            },
-        ),
-    ];
+/** `owner` is the field for the vhost or the user that has the limit. */
+const limitKind = (route, owner, names) => ({
+    keys: [owner, {name: "limit", label: "Limit", options: names}],
+    fields: [{name: "value", label: "Value", type: "number", required: true}],
+    list: () => route,
+    rows: list => list.flatMap(item => Object.entries(item.value ?? {}).map(([limit, value]) => ({...item, limit, value: plain(value)}))),
+    place: key => path(route, key[owner.name], key.limit),
+    show: row => row,
+    body: ({value}) => ({value: readInteger(value, "The value")}),
+    describe: ({limit, user}) => `the limit ${limit}${user ? ` of user ${user}` : ""}`,
+});
+
+async function limitSection(kind, what, context) {
+    const [owner] = kind.keys;
     return [
-        ...heading("policies", "Policies", "Policy", name),
-        await of("policies", "User policies"),
-        await of("operator-policies", "Operator policies"),
+        h("h2", {}, `${owner.label} limits`),
+        table(kind.rows(inVhost(await tryGet(kind.list(), []))), [
+            {title: owner.label, cell: row => row[owner.name]},
+            {title: "Limit", cell: row => row.limit},
+            {title: "Value", number: true, cell: row => row.value},
+            {title: "", cell: row => context.may.changeSettings && rowButtons(kind, row, context)},
+        ]),
+        context.may.changeSettings && addForm(kind, `Set / update a ${what} limit`, "Set limit"),
     ];
 }
 
 async function limits(context) {
-    const names = await vhostNames();
-    const rows = (list, key) =>
-        list.flatMap(item => Object.entries(item.value ?? {}).map(([limit, value]) => ({of: item[key], limit, value})));
-    const columns = kind => [
-        {title: kind === "vhost-limits" ? "Virtual host" : "User", cell: r => r.of},
-        {title: "Limit", cell: r => r.limit},
-        {title: "Value", number: true, cell: r => plain(r.value)},
-        {title: "", cell: r => context.may.changeSettings && remove(path(kind, r.of, r.limit), `Clear the limit ${r.limit} of ${r.of}?`, context)},
-    ];
-    const ofVhosts = rows(inVhost(await tryGet("vhost-limits", [])), "vhost"),
-        ofUsers = rows(await tryGet("user-limits", []), "user");
-    const set = kind => async v => {
-        await call("PUT", path(kind, v.of, v.limit), {value: Number(v.value)});
-        return "Limit set.";
-    };
+    const vhost = {name: "vhost", label: "Virtual host", options: await vhostNames(), value: defaultVhost()};
+    const user = {name: "user", label: "User", required: true};
     return [
         h("h1", {}, "Limits"),
-        h("h2", {}, "Virtual host limits"),
-        table(ofVhosts, columns("vhost-limits")),
-        context.may.changeSettings && form(
-            "Set / update a virtual host limit",
-            [
-                {name: "of", label: "Virtual host", options: names},
-                {name: "limit", label: "Limit", options: ["max-connections", "max-queues", "max-storage-bytes"]},
-                {name: "value", label: "Value", type: "number", required: true},
-            ],
-            "Set limit",
-            set("vhost-limits"),
-        ),
-        h("h2", {}, "User limits"),
-        table(ofUsers, columns("user-limits")),
-        context.may.changeSettings && form(
-            "Set / update a user limit",
-            [
-                {name: "of", label: "User", required: true},
-                {name: "limit", label: "Limit", options: ["max-connections", "max-channels"]},
-                {name: "value", label: "Value", type: "number", required: true},
-            ],
-            "Set limit",
-            set("user-limits"),
-        ),
+        await limitSection(limitKind("vhost-limits", vhost, ["max-connections", "max-queues", "max-storage-bytes"]), "virtual host", context),
+        await limitSection(limitKind("user-limits", user, ["max-connections", "max-channels"]), "user", context),
     ];
+}
+
+async function rebalance() {
+    ask("Rebalance leaders and queues", null, "This affects all virtual hosts. A queue pauses briefly while it moves.");
+    await call("POST", "rebalance/queues", {});
 }
 
 async function cluster(context) {
@@ -275,7 +133,7 @@ async function cluster(context) {
                 return "Cluster renamed.";
             },
         ),
-        context.may.administer && button("Rebalance leaders and queues", () => call("POST", "rebalance/queues", {})),
+        context.may.administer && button("Rebalance leaders and queues", rebalance),
         h("h2", {}, "Feature flags"),
         table(flags, [
             {title: "Name", cell: f => f.name},

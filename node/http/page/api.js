@@ -32,6 +32,9 @@ export function signIn(user, password) {
 
 /** Sends `body` as JSON; a string is JSON already. Returns the reply as `parse` reads it, or throws Refused. */
 export async function call(method, path, body, headers = {}, parse = parseJson, signal = undefined) {
+    // A browser drops these parts of a path, and the request would then reach another object.
+    if ((method === "GET" ? /\/\.\.?(\/|$)/ : /\/\.{0,2}(\/|$)/).test(path.split("?")[0]))
+        throw new Refused(400, 'A browser cannot address an object whose name is empty, "." or "..". Use warrenctl.');
     let response, text;
     try {
         response = await fetch(`api/${path}`, {

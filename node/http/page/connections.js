@@ -1,6 +1,6 @@
 // Connections and channels.
 import {call, get, path, tryGet} from "./api.js";
-import {button} from "./actions.js";
+import {ask, button, counted} from "./actions.js";
 import {bytes, count, facts, h, plain, rate, tags, when} from "./dom.js";
 import {table} from "./table.js";
 import {paged} from "./paging.js";
@@ -158,13 +158,15 @@ export async function connection([name], context) {
             button(
                 "Force close",
                 async () => {
+                    const total = key => own.reduce((sum, one) => sum + (one[key] ?? 0), 0);
+                    const held = `It has ${counted(total("consumer_count"), "consumer")} and ${counted(total("messages_unacknowledged"), "unacknowledged message")}.`;
+                    ask(`Close connection ${name} of user ${c.user}`, c.vhost ?? null, own.length > 0 && held, "Unacknowledged messages will be requeued.");
                     await call("DELETE", path("connections", name), undefined, {
                         "X-Reason": "Closed via management page",
                     });
                     location.hash = "#/connections";
                 },
                 true,
-                `Close connection ${name}? Its unacknowledged messages will be requeued.`,
             ),
         ),
     ];

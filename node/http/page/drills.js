@@ -1,8 +1,9 @@
 // Drills: their reports, which `warrenctl drill --share` leaves with the cluster.
 import {call, path, tryGet} from "./api.js";
 import {timeChart} from "./chart.js";
-import {button} from "./actions.js";
+import {ask, button} from "./actions.js";
 import {card, count, facts, h, plain, when} from "./dom.js";
+import {parseJson} from "./json.js";
 import {table} from "./table.js";
 
 const verdict = report =>
@@ -19,7 +20,7 @@ async function reports() {
 }
 
 async function keep(file) {
-    const report = JSON.parse(await file.text());
+    const report = parseJson(await file.text());
     await call("POST", "cluster/drills", report);
     const kept = (await reports()).find(one => one.report.date === report.date);
     location.hash = `#/drill/${encodeURIComponent(kept.name)}`;
@@ -92,6 +93,7 @@ export async function drill([name], context) {
     if (!found) return [h("h1", {}, "Drill"), h("p", {className: "bad"}, "Report not found. It may have been deleted.")];
     const {report} = found;
     const forget = async () => {
+        ask(`Delete the report ${report.title}`, null, "It is deleted for all users.");
         await call("DELETE", path("global-parameters", name));
         location.hash = "#/drills";
         context.redraw();
@@ -120,6 +122,6 @@ export async function drill([name], context) {
             h("section", {}, h("h2", {}, "Promises"), table(report.promised ?? [], promised)),
             h("section", {}, h("h2", {}, "Cluster and traffic"), facts(readable({...report.cluster, ...report.traffic}))),
         ),
-        h("p", {className: "tools"}, context.may.changeSettings && button("Delete this report", forget, true, `Delete the report ${report.title}?`)),
+        h("p", {className: "tools"}, context.may.changeSettings && button("Delete this report", forget, true)),
     ];
 }

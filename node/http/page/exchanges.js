@@ -1,11 +1,11 @@
 // Exchanges: the list, one with its bindings, publish, delete.
 import {bindingChecks, checkPermissions, resourceChecks, unavailable} from "./access.js";
 import {call, get, path, tryGet} from "./api.js";
-import {button} from "./actions.js";
+import {ask, button, counted, lookUp, queueEffects, someOf} from "./actions.js";
 import {count, duration, facts, h, plain, rate, tags} from "./dom.js";
 import {table} from "./table.js";
 import {form} from "./forms.js";
-import {readArguments} from "./values.js";
+import {readArguments, readSettings} from "./values.js";
 import {paged} from "./paging.js";
 import {defaultVhost, listPath} from "./vhost.js";
 
@@ -98,12 +98,34 @@ export async function exchanges(parts, context) {
                     durable: v.durable,
                     auto_delete: v.auto_delete,
                     internal: v.internal,
-                    arguments: readArguments(v.arguments),
+                    arguments: readSettings(v.arguments),
                 });
-                return exchangeLink(v.vhost, v.name);
+                return h("span", {}, "Exchange ", exchangeLink(v.vhost, v.name), ` exists in virtual host ${v.vhost}.`);
             },
         ),
     ];
+}
+
+async function unbind(binding, context) {
+    const {vhost, source, destination, destination_type: type, routing_key: key} = binding;
+    const selector = Object.keys(binding.arguments ?? {}).length ? ` and the arguments ${plain(binding.arguments)}` : "";
+    const effect = `It no longer receives the messages for the routing key "${key}"${selector}.`;
+    ask(`Unbind ${type} ${destination} from exchange ${source}`, vhost, effect, type === "queue" && (await queueEffects(vhost, destination)));
+    await call("DELETE", path("bindings", vhost, "e", source, type === "queue" ? "q" : "e", destination, binding.properties_key));
+    context.redraw();
+}
+
+async function deleteExchange(x, place) {
+    const bindings = await lookUp(`${place}/bindings/source`);
+    const names = someOf((bindings ?? []).map(binding => binding.destination));
+    ask(
+        `Delete exchange ${x.name}`,
+        x.vhost,
+        `This deletes ${bindings ? counted(bindings.length, "binding") : "its bindings"}${names && `, to ${names}`}. Publishing to it will fail.`,
+        x.messages_delayed > 0 && `It holds ${counted(x.messages_delayed, "delayed message")}.`,
+    );
+    await call("DELETE", place);
+    location.hash = "#/exchanges";
 }
 
 export function bindingTable(bindings, outwards, context, permits) {
@@ -125,21 +147,7 @@ export function bindingTable(bindings, outwards, context, permits) {
             cell: b =>
                 b.source === "" || !context.may.changeDefinitions || !bindingChecks(b).every(check => permits(...check))
                     ? ""
-                    : button("Unbind", async () => {
-                          await call(
-                              "DELETE",
-                              path(
-                                  "bindings",
-                                  b.vhost,
-                                  "e",
-                                  b.source,
-                                  b.destination_type === "queue" ? "q" : "e",
-                                  b.destination,
-                                  b.properties_key,
-                              ),
-                          );
-                          context.redraw();
-                      }),
+                    : button("Unbind", () => unbind(b, context)),
         },
     ]);
 }
@@ -207,19 +215,7 @@ export async function exchange([vhost, name], context) {
         may.useQueues && write && !x.internal && publishForm(vhost, x.name, ""),
         isDefault || x.name.startsWith("amq.") || !may.changeDefinitions || !configure
             ? ""
-            : h(
-                  "p",
-                  {},
-                  button(
-                      "Delete this exchange",
-                      async () => {
-                          await call("DELETE", place);
-                          location.hash = "#/exchanges";
-                      },
-                      true,
-                      `Delete exchange ${x.name}?`,
-                  ),
-              ),
+            : h("p", {}, button("Delete this exchange", () => deleteExchange(x, place), true)),
     ];
 }
 

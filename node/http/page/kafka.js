@@ -1,6 +1,6 @@
 // Kafka's consumer groups with their members, offsets and lag.
 import {call, get, path} from "./api.js";
-import {button} from "./actions.js";
+import {ask, button, counted, someOf} from "./actions.js";
 import {card, count, facts, h, inBackground} from "./dom.js";
 import {table} from "./table.js";
 import {groupLink, groupState, kafkaDetails, kafkaList, topicLink} from "./kafka_common.js";
@@ -53,8 +53,13 @@ const offsetColumns = vhost => [
 async function details(vhost, name, context) {
     const place = path("kafka", "groups", vhost, name);
     const group = await get(place);
-    const remove = () => call("DELETE", place).then(() => location.assign("#/kafka"));
-    const question = `Delete the consumer group ${name}? Its consumers will start where auto.offset.reset says.`;
+    async function remove() {
+        const names = someOf(Object.keys(group.topics));
+        const offsets = `This deletes ${counted(group.offsets.length, "committed offset")}${names && ` in ${names}`}.`;
+        ask(`Delete the consumer group ${name}`, vhost, offsets, "Its consumers will start where auto.offset.reset says.");
+        await call("DELETE", place);
+        location.assign("#/kafka");
+    }
     const mayReset = context.may.onSomeName("read", vhost);
     return [
         h("div", {className: "cards"}, card("Lag", count(group.lag), "records"), card("Members", count(group.member_count))),
@@ -65,7 +70,7 @@ async function details(vhost, name, context) {
         await pagedRows(`${place}/offsets`, group.offsets, "topic", offsetColumns(vhost), context, "No committed offsets."),
         mayReset && group.member_count > 0 && h("p", {className: "quiet"}, "Stop the group's consumers before you reset its offsets."),
         mayReset && resetForm(place, group),
-        !group.member_count && context.may.onSomeName("configure", vhost) && h("p", {}, button("Delete group", remove, true, question)),
+        !group.member_count && context.may.onSomeName("configure", vhost) && h("p", {}, button("Delete group", remove, true)),
     ];
 }
 

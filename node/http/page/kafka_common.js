@@ -1,11 +1,10 @@
-// What the Kafka views share: links, the frame with their menu, and times as users type them.
+// What the Kafka views share: links, and the frame with their menu.
 import {unavailable} from "./access.js";
 import {path} from "./api.js";
 import {h} from "./dom.js";
 
 const SECTIONS = [["topics", "Topics"], ["kafka", "Consumer groups"], ["transactions", "Transactions"]];
 const STATE_CLASSES = {Stable: "good", Empty: "quiet"};
-const LOCAL_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?))?$/;
 
 export const topicLink = (vhost, name) => h("a", {href: `#/topic/${path(vhost, name)}`}, name);
 export const groupLink = group => h("a", {href: `#/kafka/${path(group.vhost, group.name)}`}, group.name || "(no name)");
@@ -28,11 +27,4 @@ export async function kafkaDetails(title, context, details) {
         if (![401, 404].includes(error.status)) throw error;
         return [heading, h("p", {className: "bad"}, error.status === 404 ? "It does not exist." : error.message)];
     }
-}
-
-/** The page shows local times, so it reads a time without a zone as local. The API would take it for UTC. */
-export function withTimeZone(text) {
-    const [, day, time] = LOCAL_TIME.exec(text.trim()) ?? [];
-    const date = day && new Date(`${day}T${time ?? "00:00"}`);
-    return date && !Number.isNaN(date.getTime()) ? date.toISOString() : text.trim();
 }

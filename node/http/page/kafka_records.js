@@ -3,8 +3,9 @@ import {setViewState, viewState} from "./address.js";
 import {get, path} from "./api.js";
 import {bytes, count, h, when} from "./dom.js";
 import {table} from "./table.js";
-import {kafkaDetails, topicLink, withTimeZone} from "./kafka_common.js";
+import {kafkaDetails, topicLink} from "./kafka_common.js";
 import {formatPayload} from "./payload.js";
+import {readTime} from "./values.js";
 
 const UNFOLDED_MAX = 120; // characters
 const SUMMARY_MAX = 40;
@@ -35,7 +36,7 @@ function headers(record) {
     return h("details", {"data-fold": `${record.offset} headers`}, h("summary", {}, `${count(record.header_count)} headers`), lines);
 }
 
-const time = ms => (ms === null || Number.isNaN(new Date(ms).getTime()) ? (ms ?? "–") : `${when(ms || 1)}.${String(ms % 1000).padStart(3, "0")}`);
+const time = ms => (typeof ms !== "number" || Number.isNaN(new Date(ms).getTime()) ? (ms ?? "–") : `${when(ms || 1)}.${String(ms % 1000).padStart(3, "0")}`);
 
 const COLUMNS = [
     {title: "Offset", name: true, cell: r => [h("span", {}, count(r.offset)), r.gap > 0 && h("div", {className: "quiet"}, `after a gap of ${count(r.gap)}`)]},
@@ -55,7 +56,13 @@ function tools([vhost, topic, partition], page, {redraw}) {
     };
     const turn = (word, isPossible, query) => h("button", {type: "button", disabled: !isPossible, onclick: () => go(query)}, word);
     const choose = event => location.assign(`#/records/${path(vhost, topic, event.target.value || 0)}`);
-    const seek = ({target: {value}}) => go(value.trim() ? {from: withTimeZone(value).replace(/^[\d,]+$/, digits => digits.replaceAll(",", ""))} : {}, value);
+    function seek({target}) {
+        try {
+            go(target.value.trim() ? {from: readTime(target.value).replace(/^[\d,]+$/, digits => digits.replaceAll(",", ""))} : {}, target.value);
+        } catch (error) {
+            alert(error.message);
+        }
+    }
     const hasOlder = page && page.start > page.first_offset;
     const hasNewer = page && page.end < page.next_offset;
     return h(
@@ -75,7 +82,7 @@ async function browse(parts, context) {
     const place = path("kafka", "topics", vhost, topic, "partitions", partition, "records");
     const reply = await get(`${place}?${new URLSearchParams(position())}`).catch(error => error);
     const page = reply instanceof Error ? null : reply;
-    const rows = page?.records.map((record, at, all) => ({...record, gap: at && record.offset - all[at - 1].offset - 1}));
+    const rows = page?.records.map((record, at, all) => ({...record, gap: at && Number(BigInt(record.offset) - BigInt(all[at - 1].offset)) - 1}));
     const ends = page && ` The partition's first offset is ${count(page.first_offset)}, and its end offset is ${count(page.next_offset)}.`;
     return [
         h("p", {className: "quiet"}, "Topic ", topicLink(vhost, topic), ` in virtual host ${vhost}.`, ends),

@@ -3,13 +3,13 @@ import {call, get} from "./api.js";
 import {button} from "./actions.js";
 import {count, h, put, when} from "./dom.js";
 import {form} from "./forms.js";
-import {withTimeZone} from "./kafka_common.js";
 import {pagedRows} from "./paging.js";
+import {readTime} from "./values.js";
 
 function change({previous_offset: before, previous_lag: lagBefore, offset, lag}) {
     if (before === null) return h("span", {className: "quiet"}, "first commit");
     if (offset === before) return h("span", {className: "quiet"}, "none");
-    const records = count(Math.abs(lagBefore === null ? offset - before : lag - lagBefore));
+    const records = count(Math.abs(lagBefore === null ? Number(offset) - Number(before) : Number(lag) - Number(lagBefore)));
     return offset < before ? `reads ${records} again` : h("span", {className: "warn"}, `skips ${records}`);
 }
 
@@ -23,8 +23,8 @@ const COLUMNS = [
     {title: "Next record", wide: true, cell: o => (o.offset >= o.end_offset ? "not written yet" : o.timestamp === null ? "" : when(o.timestamp))},
 ];
 
-async function preview(place, values) {
-    const request = {to: withTimeZone(values.to), ...(values.topic.trim() && {topic: values.topic.trim()})};
+async function preview(place, group, values) {
+    const request = {to: readTime(values.to), ...(values.topic.trim() && {topic: values.topic.trim()})};
     const plan = await get(`${place}/reset?${new URLSearchParams(request)}`);
     const target = plan.time === null ? `the ${request.to.toLowerCase()} offsets` : when(plan.time);
     if (plan.time !== null) request.to = new Date(plan.time).toISOString(); // An age would be later by the time of the reset.
@@ -41,7 +41,7 @@ async function preview(place, values) {
         document.dispatchEvent(new Event("changed"));
     }
     await redraw();
-    const summary = `A reset to ${target} would change the lag from ${count(plan.previous_lag)} to ${count(plan.lag)}. Nothing has changed yet.`;
+    const summary = `In virtual host ${group.vhost}, a reset to ${target} would change the lag from ${count(plan.previous_lag)} to ${count(plan.lag)}. Nothing has changed yet.`;
     put(whole, h("p", {}, summary), rows, failure, h("p", {}, button("Reset these offsets", reset, true)));
     return whole;
 }
@@ -54,7 +54,7 @@ export function resetForm(place, group) {
         {name: "to", label: "Reset to", required: true, hint: "2026-08-31 12:00, 2h, earliest or latest"},
         {name: "topic", label: "Topic", ...topic},
     ];
-    const element = form("Reset offsets", fields, "Preview", values => preview(place, values));
+    const element = form("Reset offsets", fields, "Preview", values => preview(place, group, values));
     // The button of an old preview must not stay beside new values.
     element.querySelector("form").addEventListener("input", () => put(element.querySelector("[role=status]")));
     return element;

@@ -1,6 +1,6 @@
 // Kafka's open transactions, which hold up the readers of their partitions.
 import {call, path} from "./api.js";
-import {button} from "./actions.js";
+import {ask, button, counted} from "./actions.js";
 import {count, duration, h} from "./dom.js";
 import {kafkaList} from "./kafka_common.js";
 import {paged} from "./paging.js";
@@ -17,8 +17,13 @@ function partitions(transaction) {
 function abortButton(transaction, context) {
     if (!context.may.onSomeName("write", transaction.vhost)) return "";
     const place = `${path("kafka", "transactions", transaction.vhost, transaction.name)}?serial=${transaction.serial}`;
-    const question = `Abort the transaction of ${transaction.name}? Its records are never delivered, and its producer has to be restarted.`;
-    return button("Abort", () => call("DELETE", place).then(context.redraw), true, question);
+    async function abort() {
+        const records = `Its records in ${counted(transaction.partitions, "partition")} are never delivered, and its producer has to be restarted.`;
+        ask(`Abort the transaction of ${transaction.name}`, transaction.vhost, records);
+        await call("DELETE", place);
+        context.redraw();
+    }
+    return button("Abort", abort, true);
 }
 
 const columns = context => [

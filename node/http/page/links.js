@@ -1,11 +1,23 @@
 // Shovels and federation links: state first, with what keeps one from running.
+import {ask, button} from "./actions.js";
 import {call, path, tryGet} from "./api.js";
-import {button} from "./actions.js";
-import {count, h, plain} from "./dom.js";
-import {table} from "./table.js";
-import {form} from "./forms.js";
+import {count, h, plain, when} from "./dom.js";
+import {addForm, rowButtons} from "./editor.js";
 import {vhostNames} from "./exchanges.js";
-import {defaultVhost, inVhost} from "./vhost.js";
+import {withWarning} from "./forms.js";
+import {explicitUri, shovelKind, upstreamKind} from "./link_kinds.js";
+import {table} from "./table.js";
+import {inVhost} from "./vhost.js";
+
+/** The API gives this time in UTC, without saying so. */
+const lastChanged = link => (link.timestamp ? when(Date.parse(`${link.timestamp.replace(" ", "T")}Z`)) : "");
+
+const restartButton = (what, vhost, place, context) =>
+    context.may.manage(vhost) && button("Restart", async () => {
+        ask(`Restart ${what}`, vhost, "Messages that the destination has not confirmed yet can arrive twice.");
+        await call("DELETE", `${place}/restart`);
+        context.redraw();
+    });
 
 const word = value =>
     h("span", {className: value === "running" ? "good" : value === "starting" ? "warn" : "bad"}, value ?? "unknown");
@@ -45,39 +57,26 @@ const SHOVELS = context => [
     {
         title: "Source",
         name: true,
-        cell: s => [s.src_uri, h("div", {className: "quiet"}, s.src_queue ?? s.src_exchange ?? s.src_address ?? "")],
+        cell: s => [explicitUri(s.src_uri, s.vhost), h("div", {className: "quiet"}, s.src_queue ?? s.src_exchange ?? s.src_address ?? "")],
     },
     {
         title: "Destination",
         name: true,
-        cell: s => [s.dest_uri, h("div", {className: "quiet"}, s.dest_queue ?? s.dest_exchange ?? s.dest_address ?? "")],
+        cell: s => [explicitUri(s.dest_uri, s.vhost), h("div", {className: "quiet"}, s.dest_queue ?? s.dest_exchange ?? s.dest_address ?? "")],
     },
     {title: "Virtual host", cell: s => s.vhost ?? ""},
     {title: "Node", cell: s => s.node},
     {title: "Remaining", number: true, cell: s => plain(s.remaining)},
     {title: "Pending", number: true, cell: s => count(s.pending)},
-    {title: "Last changed", cell: s => s.timestamp},
+    {title: "Last changed", cell: lastChanged},
     {
         title: "",
         cell: s =>
-            s.vhost
-                ? [
-                      context.may.manage(s.vhost) && button("Restart", async () => {
-                          await call("DELETE", `${path("shovels", "vhost", s.vhost, s.name)}/restart`);
-                          context.redraw();
-                      }),
-                      " ",
-                      context.may.changePolicies(s.vhost) && button(
-                          "Delete",
-                          async () => {
-                              await call("DELETE", path("parameters", "shovel", s.vhost, s.name));
-                              context.redraw();
-                          },
-                          true,
-                          `Delete shovel ${s.name}?`,
-                      ),
-                  ]
-                : "",
+            s.vhost && [
+                restartButton(`shovel ${s.name}`, s.vhost, path("shovels", "vhost", s.vhost, s.name), context),
+                " ",
+                context.may.changePolicies(s.vhost) && rowButtons(shovelKind([]), {vhost: s.vhost, name: s.name}, context),
+            ],
     },
 ];
 
@@ -89,14 +88,11 @@ const LINKS = context => [
     {title: "URI", name: true, cell: l => l.uri},
     {title: "Virtual host", cell: l => l.vhost},
     {title: "Node", cell: l => l.node},
-    {title: "Last changed", cell: l => l.timestamp},
+    {title: "Last changed", cell: lastChanged},
     {
         title: "",
         cell: l =>
-            context.may.manage(l.vhost) && button("Restart", async () => {
-                await call("DELETE", `${path("federation-links", "vhost", l.vhost, l.id, l.node)}/restart`);
-                context.redraw();
-            }),
+            restartButton(`the link of ${l.queue ?? l.exchange} to ${l.upstream}`, l.vhost, path("federation-links", "vhost", l.vhost, l.id, l.node), context),
     },
 ];
 
@@ -121,42 +117,8 @@ const UPSTREAMS = context => [
     {title: "Virtual host", cell: u => u.vhost},
     {title: "URI", name: true, cell: u => plain(u.value?.uri)},
     {title: "Settings", name: true, cell: u => plain({...u.value, uri: undefined})},
-    {
-        title: "",
-        cell: u =>
-            context.may.changePolicies(u.vhost) && button(
-                "Delete",
-                async () => {
-                    await call("DELETE", path("parameters", "federation-upstream", u.vhost, u.name));
-                    context.redraw();
-                },
-                true,
-                `Delete upstream ${u.name}?`,
-            ),
-    },
+    {title: "", cell: u => context.may.changePolicies(u.vhost) && rowButtons(upstreamKind([]), u, context)},
 ];
-
-const compact = object =>
-    Object.fromEntries(Object.entries(object).filter(([, value]) => value !== "" && value !== undefined));
-
-async function addShovel(v) {
-    const number = value => (value === "" ? "" : Number(value));
-    await call("PUT", path("parameters", "shovel", v.vhost, v.name), {
-        value: compact({
-            "src-protocol": "amqp091",
-            "dest-protocol": "amqp091",
-            "src-uri": v.src_uri,
-            "src-queue": v.src_queue,
-            "dest-uri": v.dest_uri,
-            "dest-queue": v.dest_queue,
-            "dest-exchange": v.dest_exchange,
-            "ack-mode": v.ack,
-            "src-prefetch-count": number(v.prefetch),
-            "reconnect-delay": number(v.delay),
-        }),
-    });
-    return "Shovel added.";
-}
 
 export async function links(parts, context) {
     const [shovels, federation, missing, downstreams, upstreams, vhosts] = await Promise.all([
@@ -172,22 +134,9 @@ export async function links(parts, context) {
         ...(inVhost(missing).length ? [h("h2", {}, "Links that no node runs"), table(inVhost(missing), MISSING)] : []),
         h("h2", {}, "Shovels"),
         table(inVhost(shovels), SHOVELS(context), undefined, "No shovels."),
-        vhosts.length > 0 && form(
-            "Add a new shovel",
-            [
-                {name: "vhost", label: "Virtual host", options: vhosts, value: defaultVhost()},
-                {name: "name", label: "Name", required: true},
-                {name: "src_uri", label: "Source URI", value: "amqp://", required: true},
-                {name: "src_queue", label: "Source queue", required: true},
-                {name: "dest_uri", label: "Destination URI", value: "amqp://", required: true},
-                {name: "dest_queue", label: "Destination queue"},
-                {name: "dest_exchange", label: "Or destination exchange"},
-                {name: "ack", label: "Acknowledgement mode", options: ["on-confirm", "on-publish", "no-ack"]},
-                {name: "prefetch", label: "Prefetch count", type: "number", hint: "1000"},
-                {name: "delay", label: "Reconnect delay (s)", type: "number", hint: "5"},
-            ],
-            "Add shovel",
-            addShovel,
+        vhosts.length > 0 && withWarning(
+            "In this form, amqp:// is the virtual host that you choose here. For another one, write amqp:///NAME.",
+            addForm(shovelKind(vhosts), "Add a new shovel", "Add shovel"),
         ),
         h("h2", {}, "Federation links"),
         table(inVhost(federation), LINKS(context), undefined, "No federation links. To create one, add an upstream and a matching policy."),
@@ -195,28 +144,6 @@ export async function links(parts, context) {
         table(inVhost(downstreams), DOWNSTREAMS, undefined, "No other cluster federates an exchange from this cluster."),
         h("h2", {}, "Federation upstreams"),
         table(inVhost(upstreams), UPSTREAMS(context), undefined, "No federation upstreams."),
-        vhosts.length > 0 && form(
-            "Add a new upstream",
-            [
-                {name: "vhost", label: "Virtual host", options: vhosts, value: defaultVhost()},
-                {name: "name", label: "Name", required: true},
-                {name: "uri", label: "URI", required: true, hint: "amqp://user:password@host"},
-                {name: "more", label: "Settings", type: "lines", hint: "max-hops=1\nack-mode=on-confirm"},
-            ],
-            "Add upstream",
-            async v => {
-                const settings = Object.fromEntries(
-                    v.more
-                        .split("\n")
-                        .map(l => l.split("=").map(w => w.trim()))
-                        .filter(([k, w]) => k && w !== undefined)
-                        .map(([k, w]) => [k, /^\d+$/.test(w) ? Number(w) : w]),
-                );
-                await call("PUT", path("parameters", "federation-upstream", v.vhost, v.name), {
-                    value: {uri: v.uri, ...settings},
-                });
-                return "Upstream added. To use it, add a policy with federation-upstream-set=all.";
-            },
-        ),
+        vhosts.length > 0 && addForm(upstreamKind(vhosts), "Add a new upstream", "Add upstream"),
     ];
 }

@@ -2,7 +2,7 @@
 import {unavailable} from "./access.js";
 import {viewState} from "./address.js";
 import {call, get, path} from "./api.js";
-import {button} from "./actions.js";
+import {ask, button} from "./actions.js";
 import {bytes, count, duration, h, tags} from "./dom.js";
 import {table} from "./table.js";
 import {vhostNames} from "./exchanges.js";
@@ -47,12 +47,11 @@ function payload(message) {
 }
 
 function retainedColumns(vhost, {may, redraw}) {
-    const remove = ({topic}) => button(
-        "Delete",
-        () => call("DELETE", path("mqtt", "retained", vhost, topic)).then(redraw),
-        true,
-        `Delete the retained message of ${topic}? Its subscribers will receive an empty message.`,
-    );
+    const remove = ({topic}) => button("Delete", async () => {
+        ask(`Delete the retained message of ${topic}`, vhost, "Its subscribers will receive an empty message.");
+        await call("DELETE", path("mqtt", "retained", vhost, topic));
+        redraw();
+    }, true);
     return [
         {title: "Topic", name: true, cell: m => m.topic},
         {title: "Payload", wide: true, cell: payload},

@@ -1,7 +1,7 @@
 // One node: how it is and was, what an operator does with it, the replicas that come and go, and the end of its log.
 import {call, get, tryGet} from "./api.js";
 import {timeChart} from "./chart.js";
-import {button} from "./actions.js";
+import {ask, button} from "./actions.js";
 import {bytes, card, count, duration, facts, h, rate} from "./dom.js";
 import {table} from "./table.js";
 import {events, happenings, history, perSecond, rangePicker} from "./history.js";
@@ -44,11 +44,13 @@ const charts = (samples, span, marks) =>
 // --- what an operator does ---
 
 function actions(member, members, name, context) {
-    const act = verb => async () => {
+    const act = (verb, question, effect) => async () => {
+        if (question) ask(question, null, effect);
         await call("POST", `cluster/members/${member.id}/${verb}`, {});
         context.redraw();
     };
     const forget = async () => {
+        ask(`Permanently remove ${name} from the cluster`, null, "Its replicas are rebuilt on other nodes.");
         await call("DELETE", `cluster/members/${member.id}`);
         location.hash = "#/overview";
     };
@@ -64,13 +66,13 @@ function actions(member, members, name, context) {
         standing(member),
         administer && member.state === "draining" && button("Revive", act("revive")),
         administer && member.state === "leaving" && button("Stay in cluster", stay),
-        mayRetire && member.state === "member" && button("Drain", act("drain"), false, `Drain ${name}? Until you revive it, other nodes take over its leaderships and load balancers send it no new clients.`),
+        mayRetire && member.state === "member" && button("Drain", act("drain", `Drain ${name}`, "Until you revive it, other nodes take over its leaderships and load balancers send it no new clients.")),
         mayRetire &&
             !member.leave_refusal &&
             member.state !== "leaving" &&
             member.running &&
-            button("Leave cluster", act("leave"), true, `Remove ${name} from the cluster? Its replicas move to other nodes, and then it stops.`),
-        mayRetire && !member.running && button("Forget node", forget, true, `Permanently remove ${name} from the cluster? Its replicas are rebuilt on other nodes.`),
+            button("Leave cluster", act("leave", `Remove ${name} from the cluster`, "Its replicas move to other nodes, and then it stops."), true),
+        mayRetire && !member.running && button("Forget node", forget, true),
         administer && member.running && member.leave_refusal && h("span", {className: "quiet"}, `It cannot leave: ${member.leave_refusal}.`),
     );
 }

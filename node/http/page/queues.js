@@ -1,11 +1,11 @@
 // Queues: the list, and one with its charts, replicas, consumers, bindings, publish, get, purge, delete.
 import {bindingChecks, checkPermissions, resourceChecks, unavailable} from "./access.js";
 import {call, path, tryGet} from "./api.js";
-import {button} from "./actions.js";
+import {ask, button, queueEffects} from "./actions.js";
 import {bytes, card, count, facts, h, plain, rate, when} from "./dom.js";
 import {table} from "./table.js";
 import {form, withWarning} from "./forms.js";
-import {readArguments} from "./values.js";
+import {readArguments, readSettings} from "./values.js";
 import {bindingTable, features, publishForm, queueLink, vhostNames} from "./exchanges.js";
 import {fairKeys} from "./fair.js";
 import {timeChart} from "./chart.js";
@@ -92,6 +92,7 @@ export async function queues(parts, context) {
             [
                 {name: "vhost", label: "Virtual host", options: vhosts, value: defaultVhost()},
                 {name: "name", label: "Name", required: true},
+                {name: "type", label: "Type", options: [["", "default of the virtual host"], "classic", "quorum", "stream"]},
                 {name: "durable", label: "Durable", type: "check", value: true},
                 {name: "auto_delete", label: "Auto delete", type: "check"},
                 {
@@ -103,12 +104,14 @@ export async function queues(parts, context) {
             ],
             "Add queue",
             async v => {
+                const settings = readSettings(v.arguments);
+                if (v.type && (settings["x-queue-type"] ??= v.type) !== v.type) throw new Error("The argument x-queue-type contradicts the chosen type.");
                 await call("PUT", path("queues", v.vhost, v.name), {
                     durable: v.durable,
                     auto_delete: v.auto_delete,
-                    arguments: readArguments(v.arguments),
+                    arguments: settings,
                 });
-                return queueLink(v.vhost, v.name);
+                return h("span", {}, "Queue ", queueLink(v.vhost, v.name), ` exists in virtual host ${v.vhost}.`);
             },
         ),
     ];
@@ -275,11 +278,10 @@ function pausing(q, what, effect, place, context) {
     return button(
         `${paused ? "Resume" : "Pause"} ${what}`,
         async () => {
+            if (!paused) ask(`Pause ${what} for queue ${q.name}`, q.vhost, effect, await queueEffects(q.vhost, q.name));
             await call("POST", `${place}/actions`, {action, what});
             context.redraw();
         },
-        false,
-        paused ? undefined : `Pause ${what} for queue ${q.name}? ${effect}`,
     );
 }
 
@@ -399,11 +401,11 @@ export async function queue([vhost, name], context) {
             offers.remove && button(
                 "Delete this queue",
                 async () => {
+                    ask(`Delete queue ${name} and all its messages`, vhost, await queueEffects(vhost, name));
                     await call("DELETE", place);
                     location.hash = "#/queues";
                 },
                 true,
-                `Delete queue ${name} and all its messages?`,
             ),
         ),
     ];

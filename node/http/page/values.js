@@ -2,7 +2,8 @@
 import {formatJson, parseJson} from "./json.js";
 
 const INTEGER = /^(0|-?[1-9]\d*)$/;
-const LOCAL_TIME = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?))?$/;
+const NAMING_SETTING = /(^|-)(exchange|queue|routing-key|exchange-key|address|upstream|upstream-set|pattern|consumer-tag|name|header)$/;
+const LOCAL_TIME = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?))?$/;
 
 /**
  * Returns the value that `text` stands for. Booleans, numbers in their usual spelling, and JSON in quotes, brackets or braces have
@@ -37,6 +38,9 @@ export function readArguments(text, isText = () => false) {
     }
     return Object.fromEntries(entries);
 }
+
+/** Like readArguments(), for the settings of a queue, exchange, policy or link. A queue's name is text, even if it is 4711. */
+export const readSettings = text => readArguments(text, name => NAMING_SETTING.test(name));
 
 /** Returns the lines from which readArguments() makes this object. */
 export const writeArguments = object =>

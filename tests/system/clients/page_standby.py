@@ -28,7 +28,7 @@ def main() -> None:
         for place, heading in TABS.items():
             tour.go(place, heading)
             tour.shows("Role: standby.")
-            expected = {"Add / update a user", "Set permissions", "Delete"} if place == "admin" else set()
+            expected = {"Add / update a user", "Set permissions", "Edit", "Delete"} if place == "admin" else set()
             assert tour.actions() == expected, (place, tour.actions())
     finally:
         tour.browser.quit()

@@ -15,7 +15,7 @@ import time
 import seccomp
 from selenium import webdriver
 from selenium.common.exceptions import (ElementClickInterceptedException, ElementNotInteractableException, NoAlertPresentException,
-                                        StaleElementReferenceException)
+                                        StaleElementReferenceException, UnexpectedAlertPresentException)
 from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
@@ -33,6 +33,7 @@ WATCH_CLICK = """
     window.watchClick && document.removeEventListener("click", window.watchClick, true);
     window.watchClick = event => {
         if (event.target.closest(tagName)?.textContent === textContent) window.clickMissed = false;
+        window.clicked = event.target.closest(tagName);
     };
     document.addEventListener("click", window.watchClick, true);
 """
@@ -57,6 +58,7 @@ class Tour:
                        "--disable-quic", "--hide-scrollbars", f"--disable-features={UNUSED_FEATURES}"):
             options.add_argument(option)
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
+        options.set_capability("unhandledPromptBehavior", "ignore")   # A question can appear at any moment after a click.
         options.add_argument("--no-proxy-server")
         self.browser = webdriver.Chrome(options=options, service=Service("/usr/bin/chromedriver"))
         self.base, self.pictures = base, pictures
@@ -102,8 +104,16 @@ class Tour:
         with contextlib.suppress(NoAlertPresentException):
             self.browser.switch_to.alert
             return
-        if self.browser.execute_script("return window.clickMissed"):
-            raise ElementNotInteractableException("the click missed the element")
+        with contextlib.suppress(UnexpectedAlertPresentException):
+            if self.browser.execute_script("return window.clickMissed"):
+                raise ElementNotInteractableException("the click missed the element")
+
+    def agree(self):
+        """Says yes to the question, if the page asks one now. Returns True if it did."""
+        with contextlib.suppress(NoAlertPresentException):
+            self.browser.switch_to.alert.accept()
+            return True
+        return False
 
     def shows(self, *words):
         for word in words:
@@ -128,8 +138,8 @@ class Tour:
     def press(self, word):
         """Presses a button and says yes to its question."""
         self.on(word, lambda: self.labelled("button", word), self.click)
-        with contextlib.suppress(NoAlertPresentException):
-            self.browser.switch_to.alert.accept()
+        self.until(f"the question or the end of {word}",
+                   lambda: self.agree() or self.browser.execute_script("return !window.clicked?.disabled"))
 
     def focused(self):
         """What a screen reader says of the moment that a chart shows."""
@@ -157,7 +167,7 @@ class Tour:
                 field.clear()
             field.send_keys(value)
         self.on(f"the button of {title}", lambda: form.find_element(By.CSS_SELECTOR, ".send button"), self.click)
-        return self.until(f"an answer to {title}", lambda: form.find_element(By.CSS_SELECTOR, ".said").text)
+        return self.until(f"an answer to {title}", lambda: not self.agree() and form.find_element(By.CSS_SELECTOR, ".said").text)
 
     def hold(self, word):
         """Puts the mouse on a button and holds it there. True when it is held: the page may have been drawn anew while the mouse
@@ -320,12 +330,12 @@ def step_admin(tour):
     for part, heading in (("users", "Users"), ("vhosts", "Virtual hosts"), ("policies", "Policies"), ("limits", "Limits"), ("cluster", "Cluster")):
         tour.go(f"admin/{part}", heading)
     tour.go("admin/users", "Users")
-    assert "User saved" in tour.fill("Add / update a user", name="tourist", password="secret", tags="monitoring")
+    assert "Saved user tourist" in tour.fill("Add / update a user", name="tourist", password="secret", tags="monitoring")
     tour.go("admin/vhosts", "Virtual hosts")
     tour.go("admin/users", "Users")
     tour.shows("tourist", "monitoring")
     tour.go("admin/policies", "Policies")
-    assert "Policy saved" in tour.fill("Add / update a policy", name="short", pattern="^tour$", definition="max-length=50")
+    assert "Saved policy short" in tour.fill("Add / update a policy", name="short", pattern="^tour$", definition="max-length=50")
     tour.go("queue/%2F/tour", "Queue tour")
     tour.shows("policy short")
     tour.go("admin/audit", "Audit trail")
