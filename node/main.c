@@ -147,8 +147,8 @@ static void link_restart(void *self, const char *kind, const char *vhost, const 
 
 static int links_check(void *self, const char *component, const char *name, struct slice value, struct err *err)
 {
-    (void)self;
-    return runner_check_parameter(component, name, value, err);
+    int code = runner_check_parameter(component, name, value, err);
+    return code || strcmp(component, "shovel") != 0 ? code : runner_check_shovel_loop(self, value, err);
 }
 
 static void block_signals(sigset_t *signals)

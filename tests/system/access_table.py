@@ -77,7 +77,7 @@ def routes(allowed: frozenset[str], text: str, public: bool = False) -> list[Row
 
 def shovel(source: dict[str, str], destination: dict[str, str]) -> dict[str, typing.Any]:
     remote = "amqp://127.0.0.1:1"
-    return {"value": {"src-uri": remote, "src-queue": "any", "dest-uri": remote, "paused": True, **source, **destination}}
+    return {"value": {"src-uri": remote, "src-queue": "any", "dest-uri": f"{remote}/other", "paused": True, **source, **destination}}
 
 
 def policy(pattern: str, definition: dict[str, typing.Any]) -> dict[str, typing.Any]:

@@ -65,7 +65,7 @@ def define(admin):
     admin.put(f"/parameters/federation-upstream/{VHOST}/{NAME}", {"value": {"uri": remote}})
     for name in NAME, "none":
         admin.put(f"/parameters/shovel/{VHOST}/{name}",
-                  {"value": {"src-uri": remote, "src-queue": NAME, "dest-uri": remote, "dest-queue": NAME}})
+                  {"value": {"src-uri": remote, "src-queue": NAME, "dest-uri": remote, "dest-queue": f"{NAME}-copy"}})
     admin.put(f"/policies/{VHOST}/federated", {"pattern": f"{NAME}-exchange", "definition": {"federation-upstream": NAME}})
 
 

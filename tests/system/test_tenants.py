@@ -75,7 +75,7 @@ def check_links(admin, ann):
 
 def check_shovels(admin, ann):
     def shovel(uri):
-        return {"value": {"src-uri": uri, "src-queue": "q", "dest-uri": URI, "dest-queue": "q"}}
+        return {"value": {"src-uri": uri, "src-queue": "q", "dest-uri": URI, "dest-queue": "copy"}}
 
     admin.put(SHOVEL + "theirs", shovel(URI))
     ann.put(SHOVEL + "theirs", ann.get("/parameters/shovel")[0], expect=400)

@@ -9,6 +9,7 @@
 #include "node/runtime/shard/link_hold.h"
 #include "node/sites/links/bridge/restored_links.h"
 #include "node/sites/links/federation/find.h"
+#include "node/sites/links/shovel/loop.h"
 #include "replication/sys/loop.h"
 #include "router/members.h"
 #include "router/site.h"
@@ -49,7 +50,16 @@ static void release_abandoned(struct plan *tasks)
         if (sources_task_is_abandoned(&tasks->items[i])) tasks->items[i].hold = NULL;
 }
 
-static void make_plans(struct runner *r, const struct topology *t)
+/* An older version may have stored such a shovel, or a later binding may have closed the loop. */
+static void hold_looping_shovels(struct plan *p, struct topology *t)
+{
+    for (size_t i = 0; i < p->count; i++) {
+        struct plan_item *item = &p->items[i];
+        if (!item->hold && plan_is_shovel(item)) item->hold = shovel_loop_reason(t, slice_str(item->text));
+    }
+}
+
+static void make_plans(struct runner *r, struct topology *t)
 {
     cluster_identity_read(t, r->settings->session.cluster_name, &r->cluster);
     r->worker_host.backup_ms = topology_site(t)->skips_downtime ? topology_site(t)->released_wall_ms : 0;
@@ -60,6 +70,8 @@ static void make_plans(struct runner *r, const struct topology *t)
     mark_held_links(&r->dynamic, hold);
     for (size_t i = 0; i < r->fixed.count; i++)
         r->fixed.items[i].hold = restored_links_static_hold_reason(t, r->remote_links, slice_str(r->fixed.items[i].text));
+    hold_looping_shovels(&r->dynamic, t);
+    hold_looping_shovels(&r->fixed, t);
     progress_load(&r->dynamic, t);
     progress_load(&r->fixed, t);
     sources_name_queues(&r->dynamic, r->cluster.id);
@@ -81,7 +93,7 @@ static void see_around(struct shard *s, void *arg)
 {
     struct around *a = arg;
     struct runner *r = a->runner;
-    const struct topology *t = broker_topology(shard_broker(s));
+    struct topology *t = broker_topology(shard_broker(s));
     a->stopping = shard_stopping(s);
     a->founding = !topology_level(t);
     uint8_t members[64];

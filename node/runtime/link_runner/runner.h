@@ -38,5 +38,8 @@ void runner_status_any(struct runner *r, struct buf *json);
 void runner_restart_any(struct runner *r, const char *kind, const char *vhost, const char *name, const char *upstream);
 /* Is this a sound value for a parameter? Components that are not ours are. ERR_INVALID, and RabbitMQ's sentence. */
 int runner_check_parameter(const char *component, const char *name, struct slice value, struct err *err);
+/* Returns ERR_INVALID and the reason if the shovel with this value would republish messages to their own source queue.
+ * Waits for a shard, so no shard may call it. */
+int runner_check_shovel_loop(struct runner *r, struct slice value, struct err *err);
 
 #endif
