@@ -569,10 +569,38 @@ static void read_versions(struct import *i, const json_t *file)
         report(i, "member", slice_str(QUEUE_DEFAULTS_MEMBER), "must be a string with a version, such as \"4.2\"");
 }
 
+static bool is_section(const char *name)
+{
+    for (size_t k = 0; k < sizeof parts / sizeof *parts; k++)
+        if (strcmp(name, parts[k].name) == 0) return true;
+    return false;
+}
+
+/* An unknown list or object holds definitions that would be lost. Other values only describe the file, and each version
+ * of RabbitMQ adds some, but alone they are no definitions. */
+static void check_sections(struct import *i, const json_t *file)
+{
+    const char *name;
+    json_t *value;
+    bool has_section = false;
+    json_object_foreach((json_t *)file, name, value)
+    {
+        bool describes_vhost = !strcmp(name, "metadata") || !strcmp(name, "limits") || !strcmp(name, "tags");
+        has_section |= is_section(name);
+        if (is_section(name) || describes_vhost || !(json_is_array(value) || json_is_object(value))) continue;
+        report(i, "section", slice_str(name),
+               "it is unknown; the sections are users, vhosts, permissions, topic_permissions, global_parameters, "
+               "parameters, policies, queues, exchanges and bindings");
+    }
+    if (!has_section && !i->refused && json_object_size(file))
+        report(i, "the", slice_str("file"), "it has no section of definitions, such as queues");
+}
+
 /* Gives how many were refused. */
 static size_t go_through(struct import *i, const json_t *file, struct buf *reasons)
 {
     read_versions(i, file);
+    check_sections(i, file);
     i->gone = json_object();
     import_stage(i, file, STAGE_REGISTRY);
     if (!i->rehearsal) import_later_stages(i, file);

@@ -1,5 +1,6 @@
 #include "node/http/definitions/entries.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "router/json.h"
@@ -76,6 +77,33 @@ static bool types_fit(const json_t *entry, struct err *why)
     return true;
 }
 
+/* Ignores case, hyphens, underscores and a final s. */
+static bool is_spelled_alike(const char *a, const char *b)
+{
+    for (;; a++, b++) {
+        a += strspn(a, "-_");
+        b += strspn(b, "-_");
+        if (!*a || tolower((unsigned char)*a) != tolower((unsigned char)*b)) break;
+    }
+    return (!*a && (!*b || !strcmp(b, "s"))) || (!*b && !strcmp(a, "s"));
+}
+
+/* Other unknown members are allowed, because RabbitMQ's versions and its list API add many that say nothing new. */
+static bool is_spelled_right(const json_t *entry, struct err *why)
+{
+    const char *key;
+    json_t *value;
+    json_object_foreach((json_t *)entry, key, value)
+    {
+        for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
+            if (!is_spelled_alike(key, members[i].name) || json_object_get(entry, members[i].name)) continue;
+            err_set(why, ERR_INVALID, "%s is unknown; write %s", key, members[i].name);
+            return false;
+        }
+    }
+    return true;
+}
+
 /* What AMQP would fill in: a name of the server's making, the queue that was declared last. The registry looks at the
  * names of the rest. */
 static bool has_names(const char *section, const json_t *entry, struct err *why)
@@ -101,7 +129,7 @@ bool definitions_entry_is_sound(const char *section, const json_t *entry, struct
     bool is_limits = !strcmp(section, "parameters") && is_text(entry, "component", "vhost-limits");
     const char *member = is_limits ? "value" : "limits"; /* vhosts have lists there, which say what parameters say */
     const json_t *limits = json_object_get(entry, member);
-    if (!types_fit(entry, why) || !has_names(section, entry, why)) return false;
+    if (!is_spelled_right(entry, why) || !types_fit(entry, why) || !has_names(section, entry, why)) return false;
     if (!is_limits && (strcmp(section, "users") != 0 || !limits || json_is_null(limits))) return true;
     if (fits(TABLE, limits)) return true;
     err_set(why, ERR_INVALID, "%s must be a JSON object", member);

@@ -8,7 +8,7 @@
 
 #include "base/err.h"
 
-/* False: a member is missing or has the wrong type; `why` names it, and what it should be. `section`: "queues",
+/* False: a member is missing, is misspelled or has the wrong type; `why` names it, and what it should be. `section`: "queues",
  * "parameters" ... */
 bool definitions_entry_is_sound(const char *section, const json_t *entry, struct err *why);
 /* RabbitMQ has it, Warren has not: the sentence that says so, and the way out. NULL: it may be carried out. The rest of
