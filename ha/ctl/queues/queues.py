@@ -138,7 +138,9 @@ def move_messages(call: Call) -> Message | Report:
         progress.show(f"{moved} moved, {looked_at} examined")
         if answer["next"] is None:
             progress.end()
-            return Message(f"{moved} messages were moved", "message")
+            waiting = min(moved, answer.get("waiting", 0))
+            rest = f"; {waiting} more have left queue '{queue}' and wait for queue '{target}'" if waiting else ""
+            return Message(f"{moved - waiting} messages were moved{rest}", "message")
         asked["from"] = answer["next"]
 
 

@@ -39,6 +39,7 @@ static bool read_payload(const struct request *r, struct buf *out, struct answer
 static json_t *outcome_json(enum routing_outcome outcome)
 {
     json_t *o = json_pack("{s:b}", "routed", outcome == ROUTED_TO_ALL);
+    if (outcome == ROUTED_AND_REFUSED || outcome == ROUTED_NOT_TO_ALL) json_put(o, "refused", json_true());
     if (outcome == ROUTED_NOT_TO_ALL) json_put(o, "maybe_partial", json_true());
     return o;
 }

@@ -99,6 +99,7 @@ json_t *queue_move_here(struct http *h, const json_t *question)
     json_put(answer, "looked_at", json_number(w.mover.looked));
     if (!w.mover.target) json_put(answer, "without_destination", json_number(w.mover.without_destination));
     json_put(answer, "target_behind", json_boolean(w.mover.waiting));
+    json_put(answer, "waiting", json_number(w.mover.waiting));
     json_put(answer, "next", cursor_of(&w.mover));
     return answer;
 }

@@ -116,6 +116,7 @@ json_t *queue_replay_here(struct http *h, const json_t *question)
     json_put(answer, "looked_at", json_number(r->looked));
     json_put(answer, "compressed", json_number(r->compressed));
     if (!r->counts) json_put(answer, "target_behind", json_boolean(r->waiting));
+    if (!r->counts) json_put(answer, "waiting", json_number(r->waiting));
     json_put(answer, "next", over ? json_null() : json_number(r->next.offset));
     json_put(answer, "until", json_number(r->end.offset));
     json_put(answer, "left", json_number(r->left));

@@ -401,8 +401,9 @@ def do_publish(options, words):
     if "payload" not in given:
         given["payload"] = sys.stdin.read()
     path, body = fill("/exchanges/{vhost}/{exchange}/publish", given, options.vhost)
-    if not ask(options, "POST", path, body)["routed"]:
-        raise Problem("Message published but NOT routed")
+    reply = ask(options, "POST", path, body)
+    if not reply["routed"]:
+        raise Problem(not_routed_text(reply))
     say(options, "Message published")
 
 
@@ -941,8 +942,12 @@ def delete_vhosts(options: Options, values: Values) -> None:
 
 def publish_message(options: Options, values: Values) -> None:
     body = {**v1_names(values), "payload_encoding": "string", "exchange": values["exchange"] or "amq.default"}
-    is_routed = call(options, "POST", "/exchanges/{vhost}/{exchange}/publish", body, body)["routed"]
-    print("Message published and routed successfully" if is_routed else "Message published but NOT routed")
+    reply = call(options, "POST", "/exchanges/{vhost}/{exchange}/publish", body, body)
+    print("Message published and routed successfully" if reply["routed"] else not_routed_text(reply))
+
+
+def not_routed_text(reply: Values) -> str:
+    return "Message refused by a queue that is full or paused" if reply.get("refused") else "Message published but NOT routed"
 
 
 def get_messages(options: Options, values: Values) -> None:

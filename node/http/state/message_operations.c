@@ -68,7 +68,7 @@ bool operation_publish(struct api_session *s, const struct content *message, enu
     struct publishing publishing = {.message = message};
     if (!api_session_run(s, &operation, &publishing, refusal)) return false;
     if (publishing.stored) *outcome = publishing.returned ? ROUTED_TO_NONE : ROUTED_TO_ALL;
-    else *outcome = publishing.targets > 1 ? ROUTED_NOT_TO_ALL : ROUTED_TO_NONE;
+    else *outcome = publishing.targets > 1 ? ROUTED_NOT_TO_ALL : ROUTED_AND_REFUSED;
     return true;
 }
 

@@ -7,9 +7,10 @@
 #include "node/http/state/api_session.h"
 
 enum routing_outcome {
-    ROUTED_TO_ALL,     /* Every target has the message. */
-    ROUTED_TO_NONE,    /* It has no target, or its only target rejected it. */
-    ROUTED_NOT_TO_ALL, /* At least one of several targets rejected it. The others may have it. */
+    ROUTED_TO_ALL,      /* Every target has the message. */
+    ROUTED_TO_NONE,     /* It has no target. */
+    ROUTED_AND_REFUSED, /* Its only target rejected it. */
+    ROUTED_NOT_TO_ALL,  /* At least one of several targets rejected it. The others may have it. */
 };
 
 /* Publishes a message and waits for its confirm. Exchange and routing key are at most 255 bytes long. A timeout is a

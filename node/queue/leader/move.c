@@ -39,6 +39,13 @@ static uint64_t count_waiting(const struct host *h, const struct mover *mover, c
     return queue_machine_backlog_to(h->queues, mover->target, false, MOVE_PENDING_MAX);
 }
 
+/* Other queues of the group may be forwarding to the same target. */
+static uint64_t count_own_waiting(const struct host *h, const struct mover *mover, const struct queue_stat *source)
+{
+    uint64_t waiting = source->dead_letters_pending ? count_waiting(h, mover, source) : 0;
+    return waiting < source->dead_letters_pending ? waiting : source->dead_letters_pending;
+}
+
 /* Returns false while its content is being read, or while it may have expired. A move would restart its TTL. */
 static bool judge(struct host *h, struct mover *mover, const struct waiting_message *w, bool *wanted)
 {
@@ -73,7 +80,7 @@ static bool count_moved(struct host *h, struct mover *mover)
 static bool awaits_arrival(struct host *h, struct mover *mover, const struct queue_stat *source)
 {
     if (!mover->arrival_deadline_ms) mover->arrival_deadline_ms = h->broker->now_ms + MOVE_ARRIVAL_MS;
-    mover->waiting = source->dead_letters_pending ? count_waiting(h, mover, source) : 0;
+    mover->waiting = count_own_waiting(h, mover, source);
     return mover->waiting && h->broker->now_ms < mover->arrival_deadline_ms;
 }
 
@@ -111,7 +118,10 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     if (!count_moved(h, mover)) return MOVER_WAITS;
     mover->safe_place = mover->place;
     if (mover->place == MOVE_PLACE_END) return awaits_arrival(h, mover, &stat) ? MOVER_WAITS : MOVER_DONE;
-    if (mover->stops) return MOVER_DONE;
+    if (mover->stops) {
+        mover->waiting = count_own_waiting(h, mover, &stat);
+        return MOVER_DONE;
+    }
     if (!broker_announce_forwarding(b, mover->group, &mover->announce_ms)) return MOVER_WAITS;
     if (!mover->target && !name_parking_queue(b->params.topology, mover)) return MOVER_STRANGE;
     mover->waiting = count_waiting(h, mover, &stat);
