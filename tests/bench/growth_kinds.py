@@ -279,7 +279,8 @@ class Shovels(Kind):
         self.api("PUT", self.path.format(name), {"value": self.value(name, 20)})
 
     def show(self, name: str) -> None:
-        self.api("GET", f"/api/shovels/vhost/%2F/{name}")
+        """Reads the imported shovel with the same number, because one that has just changed has no status yet."""
+        self.api("GET", f"/api/shovels/vhost/%2F/o{name[-6:]}")
 
 
 class Topics(Kind):
