@@ -5,6 +5,7 @@
 #include <sys/uio.h>
 
 #include "base/pile.h"
+#include "base/u64.h"
 #include "replication/store/sole.h"
 #include "replication/store/store_internal.h"
 #include "replication/store/table_records.h"
@@ -55,6 +56,7 @@ struct checkpoint {
     bool writes_copy, deletes_copy; /* of the manifest */
     uint64_t reserved_bytes; /* of struct store_compactions */
     uint64_t merged_bytes;
+    uint64_t segment_size_max;
     store_checkpoint_cb done;
     void *arg;
     /* the writer's own */
@@ -81,30 +83,55 @@ static uint64_t spare_bytes(const struct store *store)
     return store->params.disk ? store->params.disk->spare_bytes : 0;
 }
 
+static bool can_be_copied(const struct store *store, const struct segment *s)
+{
+    uint64_t needed = segment_needed_bytes(s), spare = spare_bytes(store);
+    return !spare || needed <= spare || needed <= store->params.disk->loan_bytes;
+}
+
+/* A compacted file of tiny records consists largely of their headers, and must not be compacted again for those. */
+static uint64_t useful_bytes(const struct segment *s)
+{
+    return s->payload_bytes ? s->payload_bytes : s->size;
+}
+
 /* A damaged segment stays as it is until it is patched: moving its messages would fail the checkpoint. */
 static bool is_mostly_dead(const struct store *store, const struct segment *s)
 {
     if (s->damaged && s->live) return s->damaged == FILE_PATCHED;
-    uint64_t needed = segment_needed_bytes(s), spare = spare_bytes(store);
-    if (spare && needed > spare && needed > store->params.disk->loan_bytes) return false;
-    /* A compacted file of tiny records consists largely of their headers, and must not be compacted again for those. */
-    uint64_t useful = s->payload_bytes ? s->payload_bytes : s->size;
-    /* Near the alarm, messages that move from queue to queue must not leave much behind. */
-    if (needed <= spare && spare && spare < store->params.disk->free_limit / 3 &&
-        needed * 100 < useful * STORE_EVACUATE_IDLE_PERCENT)
-        return true;
+    if (!can_be_copied(store, s)) return false;
+    uint64_t needed = segment_needed_bytes(s), spare = spare_bytes(store), useful = useful_bytes(s);
     bool is_eager = spare || s->sharing.references_max > 1;
     return needed * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT || segment_has_idle_waste(s) ||
            (is_eager && needed * 100 < useful * STORE_EVACUATE_EAGER_PERCENT);
+}
+
+/* Messages that move from queue to queue leave dead bytes behind, which during an alarm must not take the space for the next
+ * moves, however small a part of their segments they are. Returns the segment that has most of them, or NULL if the store has
+ * little compared with the space that is left. */
+static struct segment *find_most_wasteful(const struct store *store)
+{
+    enum { TOLERATED_PART = 64, TOLERATED_MAX = 1 << 20 }; /* The disk holds the stores of many Raft groups. */
+    uint64_t space = store->params.disk ? store->params.disk->loan_bytes : 0, total = 0, most = 0;
+    struct segment *s, *chosen = NULL;
+    for (size_t at = 0; space && (s = map_u64_next(&store->segments, &at, NULL));) {
+        if (!s->current || !s->live || s->damaged || !can_be_copied(store, s)) continue;
+        uint64_t dead = useful_bytes(s) - u64_min(useful_bytes(s), segment_needed_bytes(s));
+        total += dead;
+        if (dead <= most) continue;
+        most = dead;
+        chosen = s;
+    }
+    return total > u64_min(space / TOLERATED_PART, TOLERATED_MAX) ? chosen : NULL;
 }
 
 bool store_gives_back(const struct store *store)
 {
     uint64_t bytes = 0;
     size_t at = 0;
-    const struct segment *s;
+    const struct segment *s, *wasteful = find_most_wasteful(store);
     while ((s = map_u64_next(&store->segments, &at, NULL)))
-        if (s->current && is_mostly_dead(store, s)) bytes += s->size - segment_needed_bytes(s);
+        if (s->current && (s == wasteful || is_mostly_dead(store, s))) bytes += s->size - segment_needed_bytes(s);
     return bytes > store->manifest_bytes.size;
 }
 
@@ -131,17 +158,21 @@ static bool reserve_evacuation(struct store *store, const struct segment *s)
     return true;
 }
 
+static void consider_evacuation(struct store *store, struct segment *s, bool is_most_wasteful, uint64_t *moved)
+{
+    if (s->evacuating && s->damaged == FILE_PATCHED) s->damaged = FILE_DAMAGED; /* The last attempt has failed. */
+    s->evacuating = (uint32_t)(s->key >> 32) == store->lineage && s->live && (is_most_wasteful || is_mostly_dead(store, s)) &&
+                    *moved < STORE_EVACUATE_BYTES_MAX && reserve_evacuation(store, s);
+    if (s->evacuating) *moved += evacuation_cost(s);
+}
+
 static void choose_evacuated(struct store *store)
 {
-    size_t at = 0;
     uint64_t moved = store->cramped ? STORE_EVACUATE_BYTES_MAX : 0;
-    struct segment *s;
-    while ((s = map_u64_next(&store->segments, &at, NULL))) {
-        if (s->evacuating && s->damaged == FILE_PATCHED) s->damaged = FILE_DAMAGED; /* The last attempt has failed. */
-        s->evacuating = (uint32_t)(s->key >> 32) == store->lineage && s->live && is_mostly_dead(store, s) &&
-                        moved < STORE_EVACUATE_BYTES_MAX && reserve_evacuation(store, s);
-        if (s->evacuating) moved += evacuation_cost(s);
-    }
+    struct segment *s, *wasteful = find_most_wasteful(store);
+    if (wasteful) consider_evacuation(store, wasteful, true, &moved);
+    for (size_t at = 0; (s = map_u64_next(&store->segments, &at, NULL));)
+        if (s != wasteful) consider_evacuation(store, s, false, &moved);
 }
 
 static void reserve_manifest(struct buf *b, size_t size)
@@ -158,6 +189,7 @@ struct checkpoint *store_checkpoint_begin(struct store *store, uint64_t index, u
     struct checkpoint *c = mem_zalloc(sizeof *c);
     c->store = store;
     c->stamps_segments = store->stamps_segments;
+    c->segment_size_max = segment_size_max(store);
     c->unshared = c->last = &c->common;
     buf_put_slice(&c->configuration, configuration);
     size_t last = store->manifest.machine.size;
@@ -235,9 +267,20 @@ void checkpoint_use_common_segment(struct checkpoint *c)
 
 /* --- places --- */
 
+uint64_t segment_size_max(const struct store *store)
+{
+    enum { LIMIT_PART = 8, SMALL_BYTES = 8 << 20, SMALL_FILES = 16, TINY_BYTES = 32 << 10 };
+    uint64_t limit = store->params.disk ? store->params.disk->free_limit : 0;
+    if (!limit) return STORE_SEGMENT_SIZE_MAX;
+    /* A very low limit must not turn a large store into countless files. */
+    uint64_t least = u64_max(TINY_BYTES, u64_min(SMALL_BYTES, store->disk / SMALL_FILES));
+    return u64_min(STORE_SEGMENT_SIZE_MAX, u64_max(least, limit / LIMIT_PART));
+}
+
 static struct segment *segment_for(struct checkpoint *c, struct output *out, uint32_t size)
 {
-    if (out->open && (uint64_t)out->open->size + RECORD_HEADER_SIZE + size <= STORE_SEGMENT_SIZE_MAX) return out->open;
+    uint64_t size_max = out->stays_cached ? STORE_SEGMENT_SIZE_MAX : c->segment_size_max; /* The former hold no messages. */
+    if (out->open && (uint64_t)out->open->size + RECORD_HEADER_SIZE + size <= size_max) return out->open;
     c->segments = mem_grow(c->segments, &c->segment_capacity, c->segment_count + 1, sizeof(struct segment *));
     struct segment *s = segment_add(c->store, c->store->lineage, c->store->next_segment++, 0, 0);
     s->writing = true;

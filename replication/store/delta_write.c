@@ -35,7 +35,7 @@ static void start_write(struct delta *d)
     d->write = (struct delta_write){
         {.run = run_write, .done = on_written}, d->open, d->open->size - (uint32_t)d->unwritten.size, d->unwritten};
     d->unwritten = (struct buf){0};
-    if (d->open->size + 2 * WRITE_BYTES > STORE_SEGMENT_SIZE_MAX) d->open = NULL;
+    if (d->open->size + 2 * WRITE_BYTES > segment_size_max(d->store)) d->open = NULL;
     d->has_job = true;
     d->store->reads++;
     executor_submit(d->store->params.executor, &d->write.job);

@@ -142,6 +142,8 @@ void segment_path(const struct store *store, const struct segment *s, char path[
 struct segment *segment_find(const struct store *store, uint32_t id); /* of the current lineage */
 /* identity 0: it gets a new one. */
 struct segment *segment_add(struct store *store, uint32_t lineage, uint32_t id, uint32_t size, uint64_t identity);
+/* Returns the size at which a new segment ends. It is small enough to be compacted in the last space of a full disk. */
+uint64_t segment_size_max(const struct store *store);
 uint64_t segment_new_identity(struct store *store);
 /* Returns an intact segment, of any lineage, with the same bytes as one of another manifest, or NULL. */
 struct segment *segment_find_identical(const struct store *store, struct manifest_segment wanted);

@@ -10,10 +10,12 @@ static bool is_repaid(const struct forward_loan *loan, uint64_t target)
     return loan->messages && target_held(target) <= target_held(loan->target);
 }
 
-/* A consumer may wait for more messages before it acknowledges any. Its prefetch count ends this. */
-static bool is_with_consumers(uint64_t target)
+/* A consumer may wait for more messages before it acknowledges any. Its prefetch count ends this, unless
+ * it has rejected some. */
+static bool is_with_consumers(const struct forward_loan *loan, uint64_t target)
 {
-    return !(target & TARGET_IS_FORWARDING) && target_held(target);
+    uint64_t accounted = (uint64_t)target_held(target) + target_consumed_since(target, loan->target);
+    return !(target & TARGET_IS_FORWARDING) && target_held(target) && accounted >= target_held(loan->target) + loan->messages;
 }
 
 uint32_t forward_loan_limit(const struct forward_loan *loan, uint64_t target, bool fans_out, bool has_spare,
@@ -23,13 +25,13 @@ uint32_t forward_loan_limit(const struct forward_loan *loan, uint64_t target, bo
     if (fans_out && loan->messages && (target & TARGET_IS_FORWARDING) && !target_consumed_since(target, loan->target))
         return 0;
     if (is_repaid(loan, target)) return 2 * loan->messages;
-    return (has_spare && is_with_consumers(target)) || now_ms >= loan->at_ms + loan->pause_ms;
+    return (has_spare && is_with_consumers(loan, target)) || now_ms >= loan->at_ms + loan->pause_ms;
 }
 
-void forward_loan_take(struct forward_loan *loan, uint64_t target, uint32_t messages, uint64_t now_ms)
+void forward_loan_take(struct forward_loan *loan, uint64_t target, uint32_t messages, bool is_cheap, uint64_t now_ms)
 {
-    uint64_t pause_ms = is_repaid(loan, target) || is_with_consumers(target) ? loan->pause_ms : loan->pause_ms / 2 * 3;
-    if (!loan->messages || (!target_held(target) && target_consumed_since(target, loan->target)))
+    uint64_t pause_ms = is_repaid(loan, target) || is_with_consumers(loan, target) ? loan->pause_ms : loan->pause_ms / 2 * 3;
+    if (is_cheap || !loan->messages || (!target_held(target) && target_consumed_since(target, loan->target)))
         pause_ms = FIRST_PAUSE_MS;
     *loan = (struct forward_loan){target, now_ms, pause_ms, messages};
 }

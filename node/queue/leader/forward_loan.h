@@ -1,9 +1,9 @@
-/* Decides when a lane may use the disk space below the floor (docs/internals/decisions/0047-disk-credit.md).
+/* Decides when a lane may use the last disk space (docs/internals/decisions/0047-disk-credit.md).
  *
  * Such a batch is a loan. It is repaid when the target holds no more messages than before, and its consumers, if any,
- * have finished one. Until then, only single messages follow, ever more rarely, because nothing else would show that a
- * consumer which rejects them works again. Those of a fan-out add to the data, so they need spare space, and a target
- * that consumes or has no dead letters pending.
+ * have finished one. Until then, only single messages follow, because nothing else would show that a consumer which rejects
+ * them works again. They become ever rarer unless they are cheap. Those of a fan-out add to the data, so they need spare
+ * space, and a target that consumes or has no dead letters pending.
  *
  * These rules only save space for the lanes that drain the disk. The bound is kept by disk_credit_overdraw(), so a new
  * leader can begin without loans.
@@ -24,7 +24,7 @@ struct forward_loan {
 /* Returns how many messages the lane may send now. The number doubles with each batch that is repaid. */
 uint32_t forward_loan_limit(const struct forward_loan *loan, uint64_t target, bool fans_out, bool has_spare,
                             uint64_t now_ms);
-/* Records a batch within that limit. */
-void forward_loan_take(struct forward_loan *loan, uint64_t target, uint32_t messages, uint64_t now_ms);
+/* Records a batch within that limit. It `is_cheap` if it adds only headers to the data, and the disk can spare those. */
+void forward_loan_take(struct forward_loan *loan, uint64_t target, uint32_t messages, bool is_cheap, uint64_t now_ms);
 
 #endif

@@ -18,8 +18,10 @@
 #include "node/queue/machine/target_state.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/publish.h"
+#include "node/queue/port/quota.h"
 #include "node/queue/port/reach.h"
 #include "node/queue/port/unacked_budget.h"
+#include "replication/store/sharing.h"
 #include "router/members.h"
 #include "router/parking.h"
 
@@ -28,8 +30,7 @@ enum {
     BACKOFF_MAX_MS = 1000,
     BACKOFF_BYTES_PER_MS = 1024, /* A refused batch is written to the target's log, so a large one waits longer. */
     SPACE_RETRY_BYTES_PER_MS = 64 << 10, /* A batch that lacked disk space has to be made again. */
-    EMERGENCY_MS = 3000, /* without space for a single message; checkpoints have then freed what they can */
-    LOAN_PART = 32,      /* of the lendable space, for the batches of all lanes together */
+    LOAN_PART = 32, /* of the lendable space, for the batches of all lanes together */
     WARNING_MS = 10000,
     SILENCES_MAX = 3,       /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
     CONTROL_DELAY_MS = 25,  /* Clients tell the participants themselves, so the outcomes of many commits share a batch. */
@@ -74,10 +75,8 @@ struct forward_peer {
     struct leader leader;         /* that they were sent to */
     uint64_t heard_ms;            /* of the last reply to the oldest batch, repetition or change of leader */
     unsigned silences;
-    uint64_t
-        warning_ms[2]; /* the earliest times of the next warnings about disk space; the second is for emergencies */
+    uint64_t warning_ms;     /* the earliest time of the next warning about disk space */
     uint64_t space_retry_ms; /* No batch is made before, because the last one lacked disk space. */
-    uint64_t starved_ms;     /* since when no batch has fitted above the floor, or 0 */
     struct content_reader reader;
 };
 
@@ -290,6 +289,8 @@ struct batch {
     struct chunk_writer commands;
     uint64_t number;    /* of the message that is being added */
     bool is_unreadable; /* The lane's first message is damaged. */
+    bool adds_copies;   /* The source must keep one of the messages for another lane. */
+    bool may_be_shared; /* Other queues of the source's group may refer to the same record. */
     struct forward_copies copies;
 };
 
@@ -366,6 +367,8 @@ static void fill_batch(struct host *h, struct sending_lane *lane, struct batch *
             if (batch->is_unreadable) host_set_aside_forwarded(h, record, &lane->unreadable);
             break;
         }
+        batch->adds_copies |= queue_machine_lanes_holding(h->queues, lane->target, after) > 1;
+        batch->may_be_shared |= !record->content.blob && store_is_shared(h->store, record->location.segment);
         add_message(h, lane, record, details, content, batch);
     }
     effects_clear(&h->answers);
@@ -427,7 +430,6 @@ static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, c
     if (fits) {
         launch(h, lane, batch->number, bytes, targets);
         lane->disk_cost = cost;
-        peer_of(h, lane)->starved_ms = 0;
         if (!disk_credit_has_alarm(h->broker)) lane->loan = (struct forward_loan){0};
     }
     for (struct reader r = reader_of(buf_slice(&equal)); fits && reader_left(&r);)
@@ -436,41 +438,39 @@ static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, c
     return fits;
 }
 
-static void warn_of_space(struct host *h, struct forward_peer *peer, uint64_t bytes, bool is_emergency)
+static void warn_of_space(struct host *h, struct forward_peer *peer, uint64_t bytes)
 {
-    if (h->broker->now_ms < peer->warning_ms[is_emergency]) return;
-    peer->warning_ms[is_emergency] = h->broker->now_ms + WARNING_MS;
-    broker_note(h->broker, 1, "disk %s group=%u node=%u bytes=%llu action=\"free disk space on that node\"",
-                is_emergency ? "forwarding_overdraws" : "forwarding_slowed", h->id,
+    if (h->broker->now_ms < peer->warning_ms) return;
+    peer->warning_ms = h->broker->now_ms + WARNING_MS;
+    broker_note(h->broker, 1, "disk forwarding_overdraws group=%u node=%u bytes=%llu action=\"free disk space on that node\"", h->id,
                 disk_credit_shortest_node(h->broker), (unsigned long long)bytes);
 }
 
-/* Consumers cannot reach the messages of a lane, so these could keep a disk full for ever. A drained target therefore
- * gets a batch beyond the grants: its lane's share, or a single message. Empties the batch if the target has to be asked
+/* Consumers cannot reach the messages of a lane, so these could keep a disk full for ever. A batch may therefore exceed the
+ * grants, with its lane's share of the space or a single message. A move gives its space back when the source is compacted, so
+ * it goes to any target while the overdraft lasts. Everything else is a loan. Empties the batch if the target has to be asked
  * first. */
-static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, struct batch *batch, struct buf *targets)
+static bool launch_beyond_grants(struct host *h, struct sending_lane *lane, struct batch *batch, struct buf *targets)
 {
     struct broker *b = h->broker;
-    struct forward_peer *peer = peer_of(h, lane);
     uint32_t count = batch->commands.count;
     uint64_t cost = disk_cost_of(batch), all_lanes = cost * h->forwarding.sending.lanes.count;
-    if (!peer->starved_ms) peer->starved_ms = b->now_ms;
     struct disk_offer offer = disk_credit_offer(b, lane->group);
-    bool is_emergency = offer.overdraft < (count == 1 ? cost : all_lanes);
-    if (is_emergency && b->now_ms - peer->starved_ms < EMERGENCY_MS) return false;
-    if (is_emergency || lane->drained) warn_of_space(h, peer, cost, false);
-    if (is_emergency && offer.lendable < (count == 1 ? cost : all_lanes * LOAN_PART)) return false;
-    lane->loan_cost = is_emergency ? cost : 0;
-    if (!lane->drained || (is_emergency && count > loan_limit(h, lane, lane->drained))) {
+    bool is_move = !batch->adds_copies && !quota_queue_keeps_copies(b, lane->target);
+    bool is_loan = !is_move || offer.overdraft < cost / count;
+    if (count > 1 && (is_loan ? offer.lendable / LOAN_PART : offer.overdraft) < all_lanes) return false;
+    if (offer.lendable < cost) return false;
+    lane->loan_cost = is_loan ? cost : 0;
+    if (is_loan && (!lane->drained || count > loan_limit(h, lane, lane->drained))) {
         buf_clear(&batch->commands.bytes);
         launch(h, lane, 0, 0, targets);
         lane->is_probing = true;
         return true;
     }
     if (!disk_credit_overdraw(b, lane->group, cost)) return false;
-    if (is_emergency) forward_loan_take(&lane->loan, lane->drained, count, b->now_ms);
-    else peer->starved_ms = 0;
-    warn_of_space(h, peer, cost, is_emergency);
+    bool is_cheap = is_move && !batch->may_be_shared && offer.spare >= cost;
+    if (is_loan) forward_loan_take(&lane->loan, lane->drained, count, is_cheap, b->now_ms);
+    if (offer.overdraft < cost) warn_of_space(h, peer_of(h, lane), cost);
     launch(h, lane, batch->number, batch->commands.bytes.size, targets);
     lane->disk_cost = cost;
     return true;
@@ -538,7 +538,7 @@ static bool send_batch(struct host *h, struct sending_lane *lane, struct chunk_w
         lane->is_probing = lane->lacks_quota = true;
         lane->loan_cost = 0;
     } else if (!launch_with_equal_lanes(h, lane, &batch, &targets) &&
-               !launch_as_last_resort(h, lane, &batch, &targets)) {
+               !launch_beyond_grants(h, lane, &batch, &targets)) {
         wait_for_space(h, lane, &batch);
         chunk_writer_close(&batch.commands);
         return false;

@@ -5,7 +5,7 @@
 #include "tests/sim/swarm/wire.h"
 
 enum { VHOST = 0, SERVICES_MAX = 5, MESSAGES_MAX = 250, BODY_BYTES = 4000, PREFETCH = 3 };
-enum { SOURCE_TTL_MS = 3000, RETRY_TTL_MS = 1000, OUTAGE_MS = 20000, STALL_MS = 120000 };
+enum { SOURCE_TTL_MS = 3000, RETRY_TTL_MS = 1000, OUTAGE_MS = 20000, RECOVERY_MS = 60000 };
 
 struct client {
     struct retry_loop *loop;
@@ -19,7 +19,6 @@ struct retry_loop {
     struct client publisher, services[SERVICES_MAX];
     unsigned service_count, stored;
     bool is_declared, services_work;
-    uint64_t progress_ms;
 };
 
 static const char *const service_queues[SERVICES_MAX] = {"service-0", "service-1", "service-2", "service-3",
@@ -46,7 +45,6 @@ static void on_body(void *owner, uint64_t tag, struct slice body)
     } else if (l->services_work) {
         m.basic_ack.delivery_tag = tag;
         c->has_received[body.data[0]] = true;
-        l->progress_ms = swarm_now_ms(l->s);
     } else {
         m.basic_reject.delivery_tag = tag;
     }
@@ -147,9 +145,8 @@ void retry_loop_run(struct swarm *s, void (*tick)(struct swarm *s))
     world_say(s->w, "%u services begin to reject their messages", l.service_count);
     for (uint64_t ms = 0; !s->w->failed && (!l.services_work || unfinished(&l)); ms++) {
         if (ms == restart_ms) faults_inject(s->faults, FAULT_CLUSTER_RESTART);
-        if (!l.services_work) l.progress_ms = swarm_now_ms(s);
         l.services_work = ms >= OUTAGE_MS;
-        if (swarm_now_ms(s) > l.progress_ms + STALL_MS) world_fail(s->w, "%s", unfinished(&l));
+        if (ms > OUTAGE_MS + RECOVERY_MS) world_fail(s->w, "%s", unfinished(&l));
         tick_clients(&l);
         tick(s);
     }

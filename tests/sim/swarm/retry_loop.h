@@ -1,7 +1,8 @@
 /* An outage of services whose dead letters fill a small disk.
  *
  * A backlog expires into a fan-out. Each service rejects its messages to a retry queue, which returns them, and the cluster
- * may restart meanwhile. When the services work again, each must receive every message, and the alarm must end. */
+ * may restart meanwhile. When the services work again, each must receive every message, and the alarm must end,
+ * within a minute. */
 #ifndef WARREN_TESTS_SIM_SWARM_RETRY_LOOP_H
 #define WARREN_TESTS_SIM_SWARM_RETRY_LOOP_H
 

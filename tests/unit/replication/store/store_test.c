@@ -309,6 +309,34 @@ static void a_segment_with_little_left_is_evacuated(void **state)
     reads_as(b, moved, text);
 }
 
+static void an_alarm_evacuates_the_segment_with_most_dead_bytes(void **state)
+{
+    enum { RECORD_BYTES = 1000, PER_SEGMENT = 64, LIMIT = 8 * (PER_SEGMENT + 1) * (RECORD_BYTES + RECORD_HEADER_SIZE) - 8 };
+    static struct store_disk disk = {.free_limit = LIMIT};
+    struct store_bench *b = *state;
+    struct location where[2 * PER_SEGMENT];
+    char text[RECORD_BYTES + 1] = {0};
+    memset(text, 'x', RECORD_BYTES);
+    b->store->params.disk = &disk;
+    begin(b, 10);
+    for (int i = 0; i < 2 * PER_SEGMENT; i++) where[i] = add(b, text);
+    finish_well(b, "first");
+    assert_int_equal(count_segments(b), 2); /* Each has an eighth of the limit. */
+    store_release(b->store, where[0]);
+    for (int i = 0; i < 2; i++) store_release(b->store, where[PER_SEGMENT + i]);
+    disk.spare_bytes = 1;
+    assert_false(store_gives_back(b->store));
+    disk.loan_bytes = LIMIT / 2;
+    assert_false(store_gives_back(b->store));
+    disk.loan_bytes = LIMIT / 6;
+    assert_true(store_gives_back(b->store));
+    begin(b, 20);
+    assert_false(store_evacuating(b->store, where[0].segment));
+    assert_true(store_evacuating(b->store, where[PER_SEGMENT].segment));
+    finish_well(b, "second");
+    b->store->params.disk = NULL;
+}
+
 static void an_evacuation_that_fails_leaves_the_old_segment(void **state)
 {
     struct store_bench *b = *state;
@@ -536,6 +564,7 @@ int main(void)
         STORE_TEST(counts_start_anew_for_a_restore),
         STORE_TEST(only_places_inside_a_segment_are_believed),
         STORE_TEST(a_segment_with_little_left_is_evacuated),
+        STORE_TEST(an_alarm_evacuates_the_segment_with_most_dead_bytes),
         STORE_TEST(an_evacuation_that_fails_leaves_the_old_segment),
         STORE_TEST(a_damaged_record_is_not_moved),
         STORE_TEST(a_damaged_record_is_named_with_file_and_offset),
