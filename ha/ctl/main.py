@@ -88,6 +88,8 @@ def run_command(tool, command, words):
         code = carry_out(call)
         if call.omitted_nodes:
             raise Failure(f"the result is incomplete, because these nodes did not respond: {call.omitted_nodes}. Try again", TEMPORARY)
+        if call.silent_nodes:
+            complain(escape.line(f"Warning: the figures of these nodes are missing, because they did not respond: {call.silent_nodes}"))
         return code
     except BadUsage as error:
         given = redact.shown_arguments(words, command.name, command.usage)

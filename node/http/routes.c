@@ -16,6 +16,7 @@
 #include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/majority.h"
+#include "node/http/state/peers.h"
 #include "node/http/state/read_barrier.h"
 #include "node/http/state/shards.h"
 #include "node/http/state/site.h"
@@ -298,11 +299,13 @@ bool routes_know_caller(struct request *r)
 
 void routes_answer(struct request *r, const char *method, struct answer *a)
 {
+    peers_ask_for(r->http->peers, r);
     if (r->path && !*r->path) redirect_to_prefix(r->http, a);
     else if (!r->entry) answer_not_found(a);
     else if (!strcmp(method, "OPTIONS")) a->allow = allowed(r->entry);
     else if (r->local || r->entry->handlers[HTTP_GET] == api_health_get) call(r, r->entry, a);
     else call_within_quotas(r, a);
+    peers_ask_for(r->http->peers, NULL);
     http_budget_release(r);
     if (r->permit == PERMIT_REFUSED)
         withdraw(a, "other large listings are using this node's memory for HTTP replies; try again, or ask for a page");

@@ -1,4 +1,6 @@
 /* The room's front door: the links of a shard. */
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/random.h>
 
 #include "base/moments.h"
@@ -141,6 +143,14 @@ bool link_up(const struct links *l, uint8_t node)
 {
     const struct link_peer *p = node < LINK_NODES_MAX ? l->peers[node] : NULL;
     return p && p->up && !p->up->overrun;
+}
+
+uint64_t link_silence_ms(const struct links *l, uint8_t node)
+{
+    struct tcp_info info;
+    socklen_t size = sizeof info;
+    if (!link_up(l, node) || getsockopt(l->peers[node]->up->fd, IPPROTO_TCP, TCP_INFO, &info, &size)) return 0;
+    return info.tcpi_last_data_recv;
 }
 
 bool link_is_encrypted(const struct links *l, uint8_t node)

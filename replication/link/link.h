@@ -129,6 +129,8 @@ void link_listener_on_note(struct link_listener *l, void (*note)(void *self, int
 const char *link_listener_address(const struct link_listener *l); /* as bound */
 
 bool link_up(const struct links *links, uint8_t node);
+/* Returns for how long the kernel has received no data from the node, or 0 if the link is down. */
+uint64_t link_silence_ms(const struct links *links, uint8_t node);
 /* Returns whether the link is up, and uses TLS of either kind. */
 bool link_is_encrypted(const struct links *links, uint8_t node);
 /* Returns whether the link is up, and the peer has proven this node's current secret first. If both ends of a link say

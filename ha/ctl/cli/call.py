@@ -27,6 +27,11 @@ class Call:
         self._located = self._api = self._node = None
 
     @property
+    def silent_nodes(self):
+        """The nodes whose part of any answer was missing."""
+        return self._api.omitted_nodes if self._api else ""
+
+    @property
     def changes_one_node(self):
         name = self.command.name
         return name in commands.ONE_NODE or (name == "close_all_connections" and bool(self.option("global")))

@@ -69,6 +69,7 @@ class Api:
         self.username, self.password = username, password
         self.token = None       # an OAuth 2 access token, in place of a user name
         self.deadline = None    # a command that waits sets it: monotonic seconds
+        self.omitted_nodes = ""     # those whose part of an answer was missing
         self.find_socket = None     # of a TCP connection: the same node's local socket, for when the default user is refused
 
     @property
@@ -114,6 +115,7 @@ class Api:
             if local:
                 self.connection, self.username, self.password = local, None, None
                 return self._request(method, path, body, headers, in_parts)
+        self.omitted_nodes = answer_headers.get("warren-omitted-nodes", self.omitted_nodes)
         return status, answer_headers, answer
 
     def call(self, method, path, body=None, headers=None):

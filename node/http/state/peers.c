@@ -18,6 +18,10 @@
 
 enum { ANSWER_FLAGS = JSON_DECODE_ANY | JSON_ALLOW_NUL /* clients' names may have one */ };
 
+/* A node is silent if it has sent no byte for UNANSWERED_MS since a question, or for UNASKED_MS at all. Its pings are at most 2 s
+ * apart. */
+enum { UNANSWERED_MS = 1000, UNASKED_MS = 2300, SILENCE_CHECK_MS = 100 };
+
 /* A question of ours that is under way. */
 struct asking {
     struct list link;
@@ -26,6 +30,7 @@ struct asking {
     struct request *request; /* For a list: whose permit large answers need. Otherwise NULL. */
     size_t bytes;
     bool lacks_permit;
+    uint64_t check_at_ms; /* for silent nodes */
     uint64_t silent; /* a bit for each node that was asked, and has not finished its answer */
     struct from {
         bool asked, done;
@@ -47,10 +52,12 @@ struct peers {
     peers_answer *answer;
     peers_lister *list;
     pthread_t thread;
+    pthread_key_t request; /* see peers_ask_for() */
     pthread_mutex_t lock;
     pthread_cond_t changed;
     bool stopping;
     uint64_t last_id;
+    uint64_t unanswered_since_ms[NODE_IDS]; /* the first question after a node's latest part of any answer; 0: none */
     struct list askings, queue; /* guarded by `lock`, as the rest above */
     size_t queued;
 };
@@ -62,6 +69,32 @@ struct ask_call {
     struct asking *asking;
     struct slice question;
 };
+
+static void give_up(struct asking *asking, unsigned node)
+{
+    asking->nodes[node].asked = false;
+    asking->waiting--;
+    asking->silent |= UINT64_C(1) << node;
+}
+
+/* A node of 1.2 sends nothing until its answer is ready. */
+static bool is_silent(const struct peers *p, struct shard *s, uint8_t node)
+{
+    uint64_t since_ms = p->unanswered_since_ms[node];
+    bool is_overdue = since_ms && clock_read_ms(CLOCK_MONOTONIC) >= since_ms + UNANSWERED_MS &&
+                      topology_level(broker_topology(shard_broker(s))) >= LEVEL_OF_VERSION_1_3;
+    return shard_peer_silence_ms(s, node) >= (is_overdue ? UNANSWERED_MS : UNASKED_MS);
+}
+
+static void give_up_on_silent_nodes(struct shard *s, void *arg)
+{
+    struct ask_call *call = arg;
+    pthread_mutex_lock(&call->peers->lock);
+    for (unsigned node = 1; node < NODE_IDS; node++)
+        if (call->asking->nodes[node].asked && is_silent(call->peers, s, (uint8_t)node)) give_up(call->asking, node);
+    call->asking->check_at_ms = clock_read_ms(CLOCK_MONOTONIC) + SILENCE_CHECK_MS;
+    pthread_mutex_unlock(&call->peers->lock);
+}
 
 /* A node without a majority can be connected to members that its topology does not have yet. */
 static void ask_all(struct shard *s, void *arg)
@@ -75,14 +108,45 @@ static void ask_all(struct shard *s, void *arg)
         from->asked = shard_ask(s, node, call->asking->id, call->question);
         from->heard_ms = clock_read_ms(CLOCK_MONOTONIC);
         call->asking->waiting += from->asked;
+        if (from->asked && !call->peers->unanswered_since_ms[node]) call->peers->unanswered_since_ms[node] = from->heard_ms;
     }
     pthread_mutex_unlock(&call->peers->lock);
+    give_up_on_silent_nodes(s, arg);
 }
 
-static void wait_for_all(struct peers *p, const struct asking *asking, unsigned timeout_ms)
+/* Like http_wait(), but it also returns after it has looked for silent nodes. Called with the lock. */
+static bool await_change(struct peers *p, struct asking *asking, uint64_t until_ms)
+{
+    if (clock_read_ms(CLOCK_MONOTONIC) < asking->check_at_ms || http_is_interrupted(p->http))
+        return http_wait(p->http, &p->changed, &p->lock, until_ms);
+    asking->check_at_ms = clock_read_ms(CLOCK_MONOTONIC) + SILENCE_CHECK_MS; /* A shard that has stopped runs no call. */
+    pthread_mutex_unlock(&p->lock);
+    shard_call_any(node_shard(p->http->params.node, 0), give_up_on_silent_nodes, &(struct ask_call){.peers = p, .asking = asking});
+    pthread_mutex_lock(&p->lock);
+    return true;
+}
+
+static void wait_for_all(struct peers *p, struct asking *asking, unsigned timeout_ms)
 {
     uint64_t until_ms = clock_read_ms(CLOCK_MONOTONIC) + timeout_ms;
-    while (asking->waiting && http_wait(p->http, &p->changed, &p->lock, until_ms)) continue;
+    while (asking->waiting && await_change(p, asking, until_ms)) continue;
+    for (unsigned node = 0; node < NODE_IDS; node++)
+        if (asking->nodes[node].asked) give_up(asking, node);
+}
+
+static void note_silent(struct request *r, uint64_t silent)
+{
+    struct members members;
+    members_open(r->http, &members);
+    if (!r->silent_nodes) r->silent_nodes = json_object();
+    for (unsigned i = 0; i < NODE_IDS; i++)
+        if (silent >> i & 1) json_object_set_new(r->silent_nodes, members.names[i] ? members.names[i] : "unknown", json_true());
+    members_close(&members);
+}
+
+void peers_ask_for(struct peers *p, struct request *r)
+{
+    CHECK(pthread_setspecific(p->request, r) == 0);
 }
 
 json_t *peers_ask(struct peers *p, const char *question)
@@ -111,6 +175,7 @@ json_t *peers_ask_within(struct peers *p, const char *question, unsigned timeout
     wait_for_all(p, asking, timeout_ms);
     list_remove(&asking->link);
     pthread_mutex_unlock(&p->lock);
+    if (asking->silent && pthread_getspecific(p->request)) note_silent(pthread_getspecific(p->request), asking->silent);
     for (unsigned i = 0; i < NODE_IDS; i++) {
         struct from *from = &asking->nodes[i];
         json_t *answer =
@@ -160,9 +225,7 @@ static uint64_t drop_silent(struct asking *asking)
             next_ms = u64_min(next_ms, from->heard_ms + PEERS_PATIENCE_MS);
             continue;
         }
-        from->asked = false;
-        asking->waiting--;
-        asking->silent |= UINT64_C(1) << i;
+        give_up(asking, i);
     }
     return next_ms;
 }
@@ -182,19 +245,9 @@ static struct buf *take_text(struct peers *p, struct asking *asking, struct buf 
             return &texts[i];
         }
         if (!asking->waiting) break;
-        http_wait(p->http, &p->changed, &p->lock, until_ms);
+        await_change(p, asking, until_ms);
     }
     return NULL;
-}
-
-static void note_silent(struct request *r, uint64_t silent)
-{
-    struct members members;
-    members_open(r->http, &members);
-    if (!r->silent_nodes) r->silent_nodes = json_object();
-    for (unsigned i = 0; i < NODE_IDS; i++)
-        if (silent >> i & 1) json_object_set_new(r->silent_nodes, members.names[i] ? members.names[i] : "unknown", json_true());
-    members_close(&members);
 }
 
 /* Returns false, and has passed nothing on, if the answers are large and the request has no permit for them. */
@@ -262,6 +315,7 @@ static void on_answered(void *self, uint8_t node, uint64_t id, bool last, struct
 {
     struct peers *p = self;
     pthread_mutex_lock(&p->lock);
+    p->unanswered_since_ms[node & (NODE_IDS - 1)] = 0;
     LIST_FOR(&p->askings, link)
     {
         struct asking *asking = LIST_ITEM(link, struct asking, link);
@@ -281,6 +335,7 @@ static void on_gone(void *self, uint8_t node)
 {
     struct peers *p = self;
     pthread_mutex_lock(&p->lock);
+    p->unanswered_since_ms[node & (NODE_IDS - 1)] = 0;
     LIST_FOR(&p->askings, link)
     {
         struct asking *asking = LIST_ITEM(link, struct asking, link);
@@ -422,6 +477,7 @@ struct peers *peers_open(struct http *h, peers_answer *answers, peers_lister *li
     list_init(&p->queue);
     pthread_mutex_init(&p->lock, NULL);
     wait_init(&p->changed);
+    CHECK(pthread_key_create(&p->request, NULL) == 0);
     CHECK(pthread_create(&p->thread, NULL, run, p) == 0);
     pthread_setname_np(p->thread, "http-peers");
     shard_call_any(node_shard(h->params.node, 0), listen, &events);
@@ -439,6 +495,7 @@ void peers_close(struct peers *p)
     pthread_join(p->thread, NULL);
     LIST_FOR_SAFE(&p->queue, link)
     free_asked(LIST_ITEM(link, struct asked, link));
+    pthread_key_delete(p->request);
     pthread_mutex_destroy(&p->lock);
     pthread_cond_destroy(&p->changed);
     mem_free(p);

@@ -1,7 +1,8 @@
 /* What other nodes know: a listing shows the whole cluster, whichever node is asked.
  *
  * Each node answers questions about itself on a thread of its own (docs/internals/formats/mail.md); the asker waits for all nodes
- * that are linked, for PEERS_PATIENCE_MS at most, and shows what has come.
+ * that are linked, for PEERS_PATIENCE_MS at most, and shows what has come. It does not wait for a node that is known to be
+ * silent, but still sends it the question.
  * Thread: requests' (peers_ask), shard 0's (events), and the answering thread. */
 #ifndef WARREN_NODE_HTTP_STATE_PEERS_H
 #define WARREN_NODE_HTTP_STATE_PEERS_H
@@ -25,6 +26,10 @@ typedef bool peers_lister(struct http *h, struct slice question, struct sink sin
 
 struct peers *peers_open(struct http *h, peers_answer *answer, peers_lister *list);
 void peers_close(struct peers *p);
+
+/* From now on, a node that does not answer a question of this thread is added to the `silent_nodes` of `r`, until the call is
+ * repeated with NULL. */
+void peers_ask_for(struct peers *p, struct request *r);
 
 /* The answers of all other nodes that are linked, each one item of the array; new. */
 json_t *peers_ask(struct peers *p, const char *question);

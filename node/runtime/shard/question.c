@@ -24,6 +24,11 @@ bool shard_ask(struct shard *s, uint8_t node, uint64_t id, struct slice question
     return true;
 }
 
+uint64_t shard_peer_silence_ms(const struct shard *s, uint8_t node)
+{
+    return s->links && !s->links_closed ? link_silence_ms(s->links, node) : 0;
+}
+
 enum question_outcome shard_answer(struct shard *s, uint8_t node, uint64_t id, bool last, struct slice part)
 {
     if (!shard_peer_connected(s, node) || !s->links) return QUESTION_NOBODY;
@@ -44,6 +49,8 @@ void question_frame(struct shard *s, uint8_t node, uint8_t type, struct slice by
     bool last = type == LINK_FRAME_ANSWER && reader_u8(&r);
     if (r.failed || !s->questions.asked) return;
     struct slice text = reader_bytes(&r, reader_left(&r));
+    /* An empty first part tells the asker that this node is running, however long the answer takes. */
+    if (type == LINK_FRAME_QUESTION) shard_answer(s, node, id, false, slice_of("", 0));
     if (type == LINK_FRAME_QUESTION) s->questions.asked(s->questions.self, node, id, text);
     else s->questions.answered(s->questions.self, node, id, last, text);
 }

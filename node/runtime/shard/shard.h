@@ -191,6 +191,7 @@ struct question_events {
 };
 void shard_on_questions(struct shard *s, const struct question_events *events);
 bool shard_ask(struct shard *s, uint8_t node, uint64_t id, struct slice question); /* false: not linked */
+uint64_t shard_peer_silence_ms(const struct shard *s, uint8_t node);               /* 0: not linked */
 enum question_outcome { QUESTION_SENT, QUESTION_LATER, QUESTION_NOBODY };
 enum question_outcome shard_answer(struct shard *s, uint8_t node, uint64_t id, bool last, struct slice part);
 /* Takes over `fd`, a socket whose peer is the local end of a shovel or federation link. It acts as `owner`
