@@ -15,8 +15,8 @@ from ctl_kit import DATA, UNAVAILABLE, USAGE
 from http_api import Api
 from link_kit import wait_state
 from queue_kit import fill
-from standby_kit import (STREAM_PORT, Site, bring_up, check_every_kind, drain, fill_with_every_kind, pair, prepared_site, two_sites,
-                         wait_caught_up)
+from standby_kit import (STREAM_PORT, Site, bring_up, check_every_kind, drain, fill_with_every_kind, pair, prepared_site, publish_at,
+                         two_sites, wait_caught_up)
 from stream_client import Client
 
 
@@ -280,6 +280,18 @@ def test_disk_alarm() -> None:
             kit.wait_for("the RPO grows", lambda: b.status()["rpo_ms"] > 1000)
         b.ctl("set_disk_free_limit", "1MB")
         kit.wait_for("the standby has caught up", lambda: not a.status()["problem"] and b.status()["rpo_ms"] < 1000)
+
+
+def test_disk_alarm_on_a_minority() -> None:
+    """A standby continues while only one of its three nodes is low on disk space"""
+    with two_sites(second=3) as (a, b):
+        pair(a, b)
+        wait_caught_up(a, b)
+        b.ctl("set_disk_free_limit", "100000GB")
+        kit.wait_for("the node steps aside", lambda: any(node["stepped_aside"] for node in b.nodes[1].get_json("/api/nodes")))
+        publish_at(a, 10)
+        wait_caught_up(a, b)
+        assert not a.status()["problem"]
 
 
 def test_restart_awaits_confirmation() -> None:

@@ -250,7 +250,7 @@ void alarm_look(struct shard *s)
     broker_bound_unanswered(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_UNANSWERED));
     engine_set_memory_watermark(s->engine, node_limit_any(s->node, NODE_LIMIT_MEMORY));
     commit_pace_note_alarm(engine_broker(s->engine), (alarms->blocking_alarms | shard_alarms(s, s->settings->node)) & ALARM_MEMORY);
-    standby_note_disk_alarm(engine_standby(s->engine), alarms->low_disks);
+    standby_note_disk_alarm(engine_standby(s->engine), alarms->low_disks & alarms->blocking);
     leaders_note_clients(engine_broker(s->engine), !node_suspended_any(s->node), !alarms->blocking, shard_now_ms(s));
     if (fs_reserve_take_use(node_disk_reserve(s->node))) alarm_hurry_any(node_shard(s->node, 0));
     if (s->id != 0 || (shard_now_ms(s) < s->alarm_at_ms && !atomic_load_explicit(&s->alarm_hurried, memory_order_relaxed))) return;

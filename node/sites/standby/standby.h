@@ -82,8 +82,8 @@ struct standby_request {
 typedef void (*standby_done_cb)(void *arg, const struct err *failure);
 void standby_request(struct standby *s, const struct standby_request *request, standby_done_cb done, void *arg);
 
-/* Says whether any node of this cluster has a disk alarm. A standby fetches nothing meanwhile, so that it can still be
- * promoted. Call it on every shard. */
+/* Says whether a disk alarm blocks a queue group (node/queue/port/alarms.h). A standby fetches nothing meanwhile, so that
+ * it can still be promoted. Call it on every shard. */
 void standby_note_disk_alarm(struct standby *s, bool has_alarm);
 
 /* Says that this shard has closed its clients, because site.closes_clients is set. Call it in each turn from then on, on
