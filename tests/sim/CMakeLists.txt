@@ -29,7 +29,7 @@ target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_
 
 add_executable(warren-sim main.c bug_search.c swarm/quota.c swarm/run.c swarm/scenarios.c)
 target_sources(warren-sim PRIVATE swarm/full_rebuild.c swarm/held_queue.c swarm/reverts.c swarm/reverts_disk.c swarm/service.c
-    swarm/sick_node.c)
+    swarm/sick_node.c swarm/new_bindings.c)
 target_link_libraries(warren-sim sim_swarm sim_cluster)
 
 # The shipped salvage, without its parts that need node/runtime/shard.

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/memory_claim.h"
 #include "base/moments.h"
+#include "node/cluster/broker/lease_renewal.h"
 #include "node/queue/leader/meta_wait.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/kafka_consumers.h"
@@ -39,6 +40,7 @@ struct broker *broker_create(const struct broker_params *params)
     list_init(&b->awake);
     ports_open(b);
     membership_open(b);
+    lease_renewal_open(b);
     return b;
 }
 
@@ -48,6 +50,7 @@ void broker_destroy(struct broker *b)
         if (b->hosts[g]) host_close(b->hosts[g]);
     ports_close(b);
     membership_close(b);
+    lease_renewal_close(b);
     mem_free(b->hosts);
     mem_free(b->leaders);
     mem_free(b);
@@ -191,6 +194,7 @@ void broker_turn(struct broker *b, uint64_t now_ms)
     if (was_frozen) leaders_suspend(b);
     if (!b->has_caught_up) set_spare_deadlines(b);
     meta_silence_turn(b);
+    lease_renewal_turn(b);
     if (now_ms >= b->tick_at_ms) tick(b);
     if (b->hosts[0] && now_ms >= meta_wait_deadline_ms(b->hosts[0])) meta_wait_tick(b->hosts[0]);
     census_turn(b);
@@ -217,6 +221,7 @@ uint64_t broker_deadline_ms(const struct broker *b)
     if (silence < at) at = silence;
     uint64_t replies = b->hosts[0] ? meta_wait_deadline_ms(b->hosts[0]) : UINT64_MAX;
     if (replies < at) at = replies;
+    if (lease_renewal_deadline_ms(b) < at) at = lease_renewal_deadline_ms(b);
     if (readers_deadline_ms(b) < at) at = readers_deadline_ms(b);
     uint64_t claims = memory_claims_deadline_ms(memory_account_of(b));
     if (claims < at) at = claims;

@@ -1,5 +1,6 @@
 /* Mail that came by ring or link, to the room that it is for. */
 #include "node/cluster/broker/broker_internal.h"
+#include "node/cluster/broker/lease_renewal.h"
 #include "node/queue/port/alarms.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/kafka_consumers.h"
@@ -85,6 +86,11 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
         break;
     case MAIL_TOPOLOGY_APPLIED:
         topology_spread_mail(b, m);
+        break;
+    case MAIL_LEASE_REQUEST:
+    case MAIL_LEASE_REPLY:
+    case MAIL_LEASE:
+        lease_renewal_mail(b, m, from_sibling);
         break;
     case MAIL_CENSUS:
         if (m->group) quota_heard(b, m, from_sibling);

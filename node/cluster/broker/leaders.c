@@ -2,6 +2,7 @@
  * links that break) and tells its siblings by ring, so that every shard sees the same changes in the same order as the
  * mail around them. */
 #include "node/cluster/broker/broker_internal.h"
+#include "node/cluster/broker/lease_renewal.h"
 #include "replication/group/forced_term.h"
 
 static void tell_siblings(struct broker *b, uint32_t group)
@@ -36,6 +37,7 @@ void leaders_set(struct broker *b, uint32_t group, uint8_t node, uint64_t term)
         b->topology_told = 0; /* the new leader has heard nothing yet */
         ports_topology_left(b);
         if (node && b->params.shard == 0) topology_spread_again(b);
+        if (node) lease_renewal_hurry(b);
     }
     ports_leader_changed(b, group, node != 0);
 }

@@ -122,7 +122,10 @@ enum auth_backend_kind access_queried_backend(const struct principal *p)
 void access_wait_on(struct principal *p, struct backend_channel *channel)
 {
     const struct backend *backend = p->backend;
+    const struct route *route = p->held_route;
+    p->held_route = NULL;
     if (p->needs_backend) backend->ask(backend->self, channel, buf_slice(&p->query));
+    else if (route) backend->await_route(backend->self, channel, route);
     else backend->refresh(backend->self, channel);
 }
 

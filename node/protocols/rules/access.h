@@ -75,6 +75,7 @@ struct principal {
      * for its duration; access_resume() and access_finish() do so for a session with one request at a time. */
     bool refreshed;
     bool needs_backend;              /* After RULE_WAIT: `query` has to be sent. Otherwise a refresh is needed. */
+    const struct route *held_route;  /* After RULE_WAIT, if not NULL: the refresh is for a message with this route. */
     struct buf query;                /* The last query for an external auth backend. */
     struct backend_channel *waiting; /* Channel 0 of the backend, while access_wait() is outstanding. */
     bool waiting_for_backend;        /* What `waiting` waits for. */

@@ -136,10 +136,29 @@ static uint64_t next_random(struct publisher *publisher)
 }
 
 /* A binding may be missing only because this shard has not heard of it yet. A store cannot tell that its exchange or
- * vhost has been deleted, as a queue can, so it would confirm a message that is never delivered. */
-static enum rule_result accept_route(struct principal *p, const struct route *route)
+ * vhost has been deleted, as a queue can, so it would confirm a message that is never delivered. `names_one_queue`: no
+ * change can add to the route. */
+static enum rule_result accept_route(struct publisher *publisher, bool names_one_queue, uint64_t now_ms, struct refusal *refusal)
 {
-    return route_goes_nowhere(route) || route->store_count ? access_when_current(p, RULE_DONE) : RULE_DONE;
+    struct principal *p = publisher->principal;
+    const struct route *route = &publisher->cache->route;
+    const struct backend *backend = p->backend;
+    if (route_goes_nowhere(route) || route->store_count) {
+        if (access_when_current(p, RULE_DONE) != RULE_DONE) return RULE_WAIT;
+    } else if (names_one_queue) {
+        return RULE_DONE;
+    }
+    if (!backend->judge_route) return RULE_DONE;
+    enum route_currency verdict = backend->judge_route(backend->self, route, now_ms, p->refreshed);
+    if (verdict == ROUTE_IS_CURRENT) return RULE_DONE;
+    publisher->has_timed_out = verdict == ROUTE_TIMED_OUT;
+    if (publisher->has_timed_out)
+        return rule_refuse(refusal, REFUSED_OUTCOME_UNKNOWN,
+                           "a publish on channel %u timed out: the cluster did not confirm this node's bindings within %llu ms",
+                           publisher->number, (unsigned long long)p->settings->publish_timeout_ms);
+    p->needs_backend = false;
+    p->held_route = route;
+    return RULE_WAIT;
 }
 
 enum rule_result publish_find_route(struct principal *p, const struct route_query *query, struct route *route,
@@ -167,7 +186,7 @@ static void add_queues(const struct principal *p, struct slice names, struct rou
 
 /* Fills `publisher->cache->route`. */
 static enum rule_result find_route(struct publisher *publisher, const struct publish_request *request,
-                                   const struct amqp_marks *marks, struct refusal *refusal)
+                                   const struct amqp_marks *marks, uint64_t now_ms, struct refusal *refusal)
 {
     struct principal *p = publisher->principal;
     struct publish_cache *cache = publisher->cache;
@@ -181,7 +200,7 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
     if (!has_copies && cache->topology_version == topology_version(topology) &&
         name_is(&cache->routing_key, request->routing_key) && name_is(&cache->exchange, request->exchange) &&
         name_is(&cache->mqtt_topic, mqtt_topic))
-        return accept_route(p, &cache->route);
+        return accept_route(publisher, !request->exchange.size, now_ms, refusal);
 
     cache->topology_version = 0;
     if (publish_check_not_internal(p, request->exchange, refusal) != RULE_DONE) return RULE_REFUSED;
@@ -204,7 +223,8 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
     if (result != RULE_DONE) return result;
     if (publisher->jms_client && request->exchange.size)
         jms_leave_out_local(topology, publisher->jms_client, &cache->route);
-    if (accept_route(p, &cache->route) != RULE_DONE) return RULE_WAIT;
+    result = accept_route(publisher, !request->exchange.size && !has_copies, now_ms, refusal);
+    if (result != RULE_DONE) return result;
     if (request->more_queues.size) add_queues(p, request->more_queues, &cache->route);
     if (!has_copies && route_is_lasting(&cache->route)) {
         cache->topology_version = topology_version(topology);
@@ -252,7 +272,7 @@ static enum rule_result prepare_routed(struct publisher *publisher, const struct
     uint64_t ttl_ms = UINT64_MAX;
     if (!publisher->cache) publisher->cache = mem_zalloc(sizeof *publisher->cache);
     enum rule_result result = check_permissions(publisher, request, now_ms, refusal);
-    if (result == RULE_DONE) result = find_route(publisher, request, marks, refusal);
+    if (result == RULE_DONE) result = find_route(publisher, request, marks, now_ms, refusal);
     if (result == RULE_DONE && (brief->flags & PUBLISH_INSPECTED_PROPERTIES))
         result = publish_check_properties(publisher->principal, request, &ttl_ms, refusal);
     if (result == RULE_DONE) result = check_delay(&publisher->cache->route, marks, refusal);
@@ -375,6 +395,16 @@ bool publish_send(struct publisher *publisher, const struct outgoing *message, u
     if (publisher->principal->traced) publish_trace(publisher, message); /* That copy is no part of a transaction. */
     if (route_goes_nowhere(route)) count_unroutable(publisher, exchange, message->mandatory);
     return tag && confirms_expect(&publisher->confirms, tag, groups);
+}
+
+bool publish_confirm_timeout(struct publisher *publisher, const struct publish_plan *plan, uint64_t now_ms)
+{
+    bool has_timed_out = publisher->has_timed_out;
+    publisher->has_timed_out = false;
+    if (!has_timed_out || !publisher->confirms.enabled || plan->half.verb) return false;
+    uint64_t tag = confirms_add(&publisher->confirms, now_ms, 0, 0, false);
+    confirms_expect(&publisher->confirms, tag, 1);
+    return confirms_reply(&publisher->confirms, tag, false);
 }
 
 void publish_await_settlements(struct publisher *publisher, uint64_t now_ms)

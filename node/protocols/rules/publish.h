@@ -27,6 +27,7 @@ struct publisher {
     struct confirms confirms;
     /* The next message is one that a link would send again and again. It is refused if it can never fit into a queue. */
     bool retries;
+    bool has_timed_out;          /* See publish_confirm_timeout(). */
     bool holds;                  /* Its messages join an atomic transaction in the backend, and get no tags. */
     int64_t jms_client;          /* Its no-local subscriptions get none of its messages (router/jms.h); 0: none. */
     struct publish_cache *cache; /* The last permission and route. Allocated with the first message. */
@@ -104,6 +105,10 @@ void publish_plan_close(struct publish_plan *plan);
 /* Sends a prepared message, counts it and gives it the next tag. Returns true if the publish is already complete. If
  * publish_is_returned(), the protocol gives the message back to the client before it reports the confirm. */
 bool publish_send(struct publisher *publisher, const struct outgoing *message, uint64_t now_ms);
+
+/* Call it after publish_prepare() has refused `plan`. If the message only timed out before it could be routed, and confirms are
+ * enabled, gives it a negative confirm and returns true. The refusal is void then. */
+bool publish_confirm_timeout(struct publisher *publisher, const struct publish_plan *plan, uint64_t now_ms);
 
 /* The head of a block that has everything that the message borrowed, except for the name of its vhost. */
 struct outgoing_copy {

@@ -70,6 +70,12 @@ struct backend_reads {
     uint64_t deliver, deliver_no_ack, ack;
 };
 
+enum route_currency {
+    ROUTE_IS_CURRENT, /* The topology has every change that was answered before the message arrived. */
+    ROUTE_WAITS,
+    ROUTE_TIMED_OUT, /* The meta group has not confirmed the topology within the timeout. */
+};
+
 struct backend {
     void *self;
 
@@ -197,6 +203,10 @@ struct backend {
     /* True while refresh would teach nothing: the meta leader is in touch, and was asked once since. Lets an
      * unroutable message be judged at once. */
     bool (*topology_is_fresh)(void *self);
+    /* Judges whether a message that had arrived at `arrived_ms` may take `route`. `is_repeat`: the topology was refreshed for
+     * it. After ROUTE_WAITS, await_route() is answered when it is time to route it again. NULL: it always may. */
+    enum route_currency (*judge_route)(void *self, const struct route *route, uint64_t arrived_ms, bool is_repeat);
+    void (*await_route)(void *self, struct backend_channel *c, const struct route *route);
     /* True while the topology does not name this process yet, so it may be as old as the last checkpoint. NULL: never. */
     bool (*topology_predates_start)(void *self);
     /* Returns the constant reason why clients are refused in the site's role (router/site.h), or NULL. May be NULL. */

@@ -94,6 +94,8 @@ struct host {
     uint64_t lacks[BROKER_NODES_MAX];      /* meta group: it is not awaited until it has applied this topology index */
     uint8_t former_leader;                 /* meta group: 0 once it has reported to this leader */
     uint64_t former_leader_heard_ms;
+    uint64_t leased_until_ms[BROKER_NODES_MAX]; /* meta group: the end of the last topology lease of each node */
+    uint64_t inherited_leases_end_ms;           /* meta group: of the leases of earlier leaders; 0 until the first turn */
     uint64_t held_due_ms; /* meta group: meta_wait_deadline_ms() while replies are held */
     struct births births;
     bool has_led;

@@ -1,13 +1,15 @@
 /* "declare-ok means: applied on every node that keeps up": the meta leader keeps its replies until the nodes that
  * are connected have told that they applied what the reply stands for. A node that takes too long is left behind, and
- * keeps nobody waiting until it has caught up. */
+ * keeps nobody waiting until it has caught up. Connected or not, a node is awaited while it may hold a lease. */
 #include "node/queue/leader/meta_wait.h"
 
+#include "base/u64.h"
 #include "node/queue/leader/leader_internal.h"
 #include "replication/group/silence.h"
 #include "router/members.h"
 
 enum { SUSPENDING_MS = 1000 }; /* from a missed heartbeat until a node has suspended its limits */
+enum { LEASE_WAIT_MS = TOPOLOGY_LEASE_MS + 10 }; /* The clocks of two nodes do not run at exactly the same speed. */
 
 struct held {
     struct list link;
@@ -43,6 +45,28 @@ static bool everywhere(struct host *h, uint64_t index, uint8_t asker)
         if (counts && h->applied_by[node] < index) return false;
         if (awaited && !counts && may_enforce_old_policy(h, node)) return false;
     }
+    return true;
+}
+
+/* Returns the time until which a node may route without the change at `index`, which this leader had at `since_ms`. */
+static uint64_t leases_end_ms(const struct host *h, uint64_t index, uint64_t since_ms)
+{
+    const struct broker *b = h->broker;
+    uint64_t inherited_ms = h->inherited_leases_end_ms ? h->inherited_leases_end_ms : b->now_ms + LEASE_WAIT_MS;
+    uint64_t end_ms = 0;
+    if (topology_level(b->params.topology) < LEVEL_OF_VERSION_1_3) return 0;
+    for (unsigned node = 1; node < BROKER_NODES_MAX; node++) {
+        if (h->applied_by[node] >= index || b->dead[node] || broker_is_witness(b, node)) continue;
+        end_ms = u64_max(end_ms, u64_min(h->leased_until_ms[node], since_ms + LEASE_WAIT_MS));
+        if (group_has_member(h->group, (uint8_t)node)) end_ms = u64_max(end_ms, inherited_ms);
+    }
+    return end_ms;
+}
+
+bool meta_wait_grant_lease(struct host *h, uint8_t node)
+{
+    if (!h->leads || h->lacks[node]) return false;
+    h->leased_until_ms[node] = h->broker->now_ms + LEASE_WAIT_MS;
     return true;
 }
 
@@ -160,13 +184,14 @@ static void leave_lagging_nodes_behind(struct host *h, const struct held *held)
 bool meta_wait_hold(struct host *h, struct mail *m, uint8_t node)
 {
     uint64_t index = topology_index(h->broker->params.topology);
-    if (list_empty(&h->held) && everywhere(h, index, node)) {
+    uint64_t now_ms = h->broker->now_ms;
+    if (list_empty(&h->held) && everywhere(h, index, node) && leases_end_ms(h, index, now_ms) <= now_ms) {
         name_makers(h, m, index);
         name_lagging_leader(h, m, index);
         return false;
     }
     struct held *held = mem_zalloc(sizeof *held);
-    *held = (struct held){.mail = m, .node = node, .index = index, .since_ms = h->broker->now_ms};
+    *held = (struct held){.mail = m, .node = node, .index = index, .since_ms = now_ms};
     h->held_due_ms = 0;
     list_init(&held->link);
     list_append(&h->held, &held->link);
@@ -184,7 +209,9 @@ static void release_due(struct host *h)
         if (waiting & bit) continue;
         uint64_t until_ms = held->since_ms + BROKER_TOPOLOGY_WAIT_MS;
         leave_lagging_nodes_behind(h, held);
-        if (until_ms <= h->broker->now_ms || everywhere(h, held->index, held->node)) {
+        if (everywhere(h, held->index, held->node)) until_ms = 0;
+        until_ms = u64_max(until_ms, leases_end_ms(h, held->index, held->since_ms));
+        if (until_ms <= h->broker->now_ms) {
             release(h, held);
             continue;
         }
@@ -214,8 +241,15 @@ void meta_wait_node_down(struct host *h, uint8_t node)
     release_due(h);
 }
 
+/* It waits for a turn, because the broker's time may be old during the election. */
+static void note_election(struct host *h)
+{
+    if (h->leads && !h->inherited_leases_end_ms) h->inherited_leases_end_ms = h->broker->now_ms + LEASE_WAIT_MS;
+}
+
 void meta_wait_tick(struct host *h)
 {
+    note_election(h);
     release_due(h);
 }
 
@@ -229,6 +263,7 @@ void meta_wait_note_leader(struct host *h)
     const struct broker *b = h->broker;
     uint8_t leader = b->leaders[0].node;
     uint64_t heard_ms = group_leader_contact_ms(h->group);
+    note_election(h);
     if (!leader || leader == b->params.node || !heard_ms || heard_ms == UINT64_MAX) return;
     h->former_leader = leader;
     h->former_leader_heard_ms = heard_ms;
@@ -237,6 +272,7 @@ void meta_wait_note_leader(struct host *h)
 void meta_wait_abandon(struct host *h)
 {
     memset(h->lacks, 0, sizeof h->lacks);
+    h->inherited_leases_end_ms = 0;
     LIST_FOR_SAFE(&h->held, link)
     {
         struct held *held = LIST_ITEM(link, struct held, link);

@@ -37,6 +37,8 @@ static const struct encoding {
     [MAIL_LEADER_REPLY]     = {BY_GROUP, {F(term), NONE, F(leader.node)}},
     [MAIL_DISK_STALLED]     = {BY_GROUP, {F(term)}},
     [MAIL_STANDBY]          = {BY_PORT,  {F(standby.to_node), F(standby.way), F(standby.connection), F(standby.entrance)}},
+    [MAIL_LEASE_REQUEST]    = {BY_GROUP, {NONE, F(lease.time_ms)}},
+    [MAIL_LEASE_REPLY]      = {BY_GROUP, {F(term), F(lease.time_ms), F(lease.index), F(lease.nodes)}},
     [MAIL_QUORUM_REQUEST]   = {BY_GROUP, {F(quorum.term), F(quorum.check), F(quorum.index)}},
     [MAIL_QUORUM_REPLY]     = {BY_GROUP, {F(quorum.term), F(quorum.check), F(quorum.index)}},
     [MAIL_GROUP_USAGE]      = {BY_GROUP, {F(term), F(group_usage.written_bytes), F(group_usage.bytes), F(group_usage.file_bytes)}},

@@ -46,6 +46,10 @@ enum mail_type {
     MAIL_LEADER_REPLY, /* leader */
     MAIL_DISK_STALLED, /* to the leader of a queue group (node/queue/leader/lease_guard.c) */
     MAIL_STANDBY,      /* standby; the message (node/sites/standby/message.c) */
+    /* between the shards 0 of all nodes, and within a node (node/cluster/broker/lease_renewal.c) */
+    MAIL_LEASE_REQUEST, /* lease; `time_ms` is when it was sent. From a sibling, it asks shard 0 to obtain leases. */
+    MAIL_LEASE_REPLY,   /* lease; the request's time, the topology index, and the voters if the leader makes a promise */
+    MAIL_LEASE,         /* lease; from shard 0 to its siblings: the members of struct topology_lease */
     /* between any node and a group's leader (node/cluster/control/removal_check.c) */
     MAIL_QUORUM_REQUEST = 48, /* quorum */
     MAIL_QUORUM_REPLY,        /* quorum; four sets of nodes */
@@ -86,6 +90,7 @@ struct mail {
         struct { uint64_t bytes; bool is_bulk; /* It takes mail_bulk_way(). */ } batch;
         struct { uint8_t node; /* 0: unknown */ } leader;
         struct { uint64_t index; } topology;
+        struct { uint64_t time_ms, index, nodes; } lease;
         struct { uint64_t configuration_index, connected_nodes; bool is_changing; } report;
         struct { uint64_t configuration_index; uint8_t action /* enum group_order */, node; } order;
         struct { uint64_t bytes, file_bytes, written_bytes; } group_usage;

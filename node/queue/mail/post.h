@@ -128,6 +128,7 @@ struct broker {
         topology_done[BROKER_SHARDS_MAX]; /* node/cluster/broker: index this shard has applied; shard 0: all of them */
     uint64_t topology_told;               /* node/cluster/broker, shard 0: index told to the meta leader */
     uint8_t topology_told_to;
+    struct lease_renewal *lease_renewal; /* node/cluster/broker */
     struct buf
         topology_commands; /* node/cluster/broker, shard 0: of the entry that is being applied, for the siblings */
     void (*observer)(struct broker *b, void *arg); /* node/cluster/broker: broker_observe() */

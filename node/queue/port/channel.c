@@ -745,6 +745,8 @@ static void backend_fill(struct backend *backend, struct broker_connection *c)
         .declare_ahead = backend_declare_ahead,
         .refresh = backend_refresh,
         .topology_is_fresh = backend_topology_is_fresh,
+        .judge_route = topology_lease_judge_route,
+        .await_route = topology_lease_await_route,
         .topology_predates_start = backend_topology_predates_start,
         .refuses_clients = backend_refuses_clients,
         .leads = backend_leads,

@@ -17,6 +17,7 @@
 #include "node/queue/port/reach.h"
 #include "node/queue/port/readers.h"
 #include "node/queue/port/redirect.h"
+#include "node/queue/port/topology_lease.h"
 
 enum {
     BROKER_CHUNK_SIZE_MAX = 128 << 10,     /* bytes of commands after which a port's chunk is posted at once */
@@ -288,6 +289,7 @@ struct question {
     uint64_t deadline_ms;
     struct list port_link;   /* port.questions, ports.behind or ports.policy_waits */
     uint64_t topology_index; /* REFRESH: answered when this shard's copy has come so far */
+    uint64_t arrived_ms;     /* REFRESH of a message: answered by a lease that lasts beyond this */
     struct list broker_link; /* ports.questions, by deadline */
     struct list ahead_link;  /* backend_channel.ahead; empty: it is the channel's one question */
     struct buf command;      /* topology command, to ask again */
@@ -408,6 +410,16 @@ struct rebind {
     uint64_t spread_at_ms[REBIND_SLOTS]; /* by the hash of a destination: from when on every node has its bindings */
 };
 
+/* topology_lease.c */
+struct shard_leases {
+    uint64_t held_until_ms;
+    struct topology_lease offered, leaderless;
+    struct list waiters; /* questions, whose `command` has the le32 groups of a route that goes only to queues */
+    uint64_t refused_ms; /* when the last message that had to wait had arrived */
+    uint64_t timed_out_ms; /* when a wait last timed out; 0: not since the last lease */
+    bool is_needed, has_new_waiter;
+};
+
 /* What this room keeps of a shard. */
 struct ports {
     struct map_u64 by_id;
@@ -478,6 +490,7 @@ struct ports {
      * starts, its link breaks, the leader changes: a new era) is known after one question of the era was answered. */
     uint32_t topology_era, topology_fresh_era;
     struct rebind rebind;
+    struct shard_leases leases;
     bool refreshing;                      /* broker_topology_refresh() has asked */
     uint64_t refreshes, refresh_answered; /* how often it has asked, and the last of these that was answered */
 };

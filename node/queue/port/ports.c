@@ -39,6 +39,7 @@ void ports_open(struct broker *b)
     list_init(&ports->behind);
     list_init(&ports->policy_waits);
     list_init(&ports->rebind.replies);
+    list_init(&ports->leases.waiters);
     list_init(&ports->connections);
     list_init(&ports->redirect_waits);
     list_init(&ports->deletion_watchers);
@@ -101,6 +102,7 @@ void ports_flush(struct broker *b)
     struct list *dirty = &b->ports->dirty;
     if (b->ports->has_outdated) ports_close_outdated(b);
     rebind_flush(b);
+    topology_lease_turn(b);
     owners_turn(b);
     events_turn(b);
     patience_turn(b);
@@ -123,7 +125,7 @@ bool ports_have_work(const struct broker *b)
     const struct ports *ports = b->ports;
     return !list_empty(&ports->dirty) || !list_empty(&ports->owners_asked) || pace_has_work(b) ||
            readers_have_work(b) || admission_has_work(b) || ports->events.backlog ||
-           !list_empty(&ports->rebind.replies);
+           !list_empty(&ports->rebind.replies) || topology_lease_has_work(b);
 }
 
 struct port *broker_port(struct broker *b, uint64_t id)

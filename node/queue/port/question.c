@@ -645,6 +645,10 @@ void questions_tick(struct broker *b)
     while (!list_empty(&b->ports->questions)) {
         struct question *q = LIST_ITEM(b->ports->questions.next, struct question, broker_link);
         if (q->deadline_ms > b->now_ms) return;
+        if (q->arrived_ms) {
+            topology_lease_time_out(q);
+            continue;
+        }
         /* This comes first: the delete reached its group only after the meta group's commit, so the group has been
          * silent for less than the timeout and would count as making progress. */
         if (q->kind == QUESTION_DELETE && q->deletes_anyway && !b->leaders[q->group].node) {

@@ -184,7 +184,8 @@ static size_t on_data(void *self, const uint8_t *data, size_t size)
     }
     size_t before = session_output(c->session)->size, known = conn_of(c->session)->left_with_caller;
     uint64_t output_end = conn_output_end(conn_of(c->session));
-    size_t used = session_input(c->session, data, size, shard_now_ms(c->shard));
+    /* After a freeze, the turn's time would put these bytes under a topology lease that has ended. */
+    size_t used = session_input(c->session, data, size, engine_look_at_clock(c->shard->engine));
     client_memory_note_replies(&c->memory, output_end);
     if (used || session_output(c->session)->size != before) touch(c); /* a part of a frame is no news */
     follow_backlog(c);

@@ -67,6 +67,7 @@ static void run_calls(struct shard *s)
     struct call *call = s->calls;
     s->calls = NULL;
     pthread_mutex_unlock(&s->calls_lock);
+    if (call) engine_look_at_clock(s->engine); /* A message must not seem older than it is (topology_lease.h). */
     while (call) {
         struct call *next = call->next;
         call->run(s, call->arg);

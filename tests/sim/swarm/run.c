@@ -12,6 +12,7 @@
 #include "tests/sim/swarm/loans.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/jms.h"
+#include "tests/sim/swarm/new_bindings.h"
 #include "tests/sim/swarm/parking.h"
 #include "tests/sim/swarm/quota.h"
 #include "tests/sim/swarm/retry_loop.h"
@@ -240,7 +241,10 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (!w->failed && was_changed) service_check(s, tick);
     if (!w->failed && s->plan.disk_spare_bytes) retry_loop_run(s, tick);
     if (!w->failed) sim_loans_check_space(s, tick);
-    if (!w->failed && !options->scenario && cluster_level(s) >= LEVEL_OF_VERSION_1_3) sick_node_check(s, tick);
+    if (!w->failed && !options->scenario && cluster_level(s) >= LEVEL_OF_VERSION_1_3) {
+        sick_node_check(s, tick);
+        if (!w->failed) new_bindings_check(s, tick);
+    }
     if (!w->failed) zones_check_survival(s);
 
     bool passed = !w->failed;

@@ -213,6 +213,10 @@ static void publish(struct channel *ch, const struct amqp_properties_brief *brie
     struct publish_plan plan;
     struct refusal refusal;
     enum rule_result result = publish_prepare(&ch->publisher, &request, ch->session->conn.now_ms, &plan, &refusal);
+    if (result == RULE_REFUSED && publish_confirm_timeout(&ch->publisher, &plan, ch->session->conn.now_ms)) {
+        session_mark_dirty(ch);
+        return;
+    }
     if (result != RULE_DONE) {
         if (result == RULE_WAIT) keep(ch);
         channel_proceeds(ch, NULL, result, &refusal);

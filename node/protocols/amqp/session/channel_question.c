@@ -76,7 +76,7 @@ void amqp_session_reply(struct session *session, uint16_t number, const struct b
     if (ch->question.kind == QUESTION_TX_COMMIT) return; /* the broker was not asked */
     struct question q = ch->question; /* answering may open the next one; the buffers stay the channel's */
     channel_question_close(&ch->question);
-    if (s->stalled_channel == number) s->conn.stalled = false;
+    if (s->stalled_channel == number || !s->stalled_channel) s->conn.stalled = false;
     s->class_id = (uint16_t)(q.method >> 16);
     s->method_id = (uint16_t)q.method;
     if (!refused(ch, &q, reply)) answered(ch, &q, reply);

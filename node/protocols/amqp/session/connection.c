@@ -149,22 +149,31 @@ static inline bool take_frame(struct amqp_session *s, const struct amqp_frame *f
     return true;
 }
 
-/* A client need not wait for commit-ok before it closes the connection, which would roll the commit back. */
-static bool close_awaits_commit(const struct amqp_session *s, const struct amqp_frame *f)
+bool amqp_session_holds_message(const struct conn *conn)
+{
+    const struct channel *ch;
+    for (uint64_t at = 0; (ch = session_walk_channels(amqp_of(&conn->session), &at));)
+        if (ch->state == CHANNEL_OPEN && ch->publishing.held) return true;
+    return false;
+}
+
+/* A client may close the connection right after a publish, which would be dropped, or after a commit, which would be
+ * rolled back. */
+static bool close_must_wait(const struct amqp_session *s, const struct amqp_frame *f)
 {
     struct amqp_method m;
     const struct channel *ch;
     if (amqp_method_decode(f->payload, &m) || amqp_method_number(&m) != AMQP_CONNECTION_CLOSE) return false;
     for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
         if (ch->state == CHANNEL_OPEN && ch->question.kind == QUESTION_TX_COMMIT && ch->tx.open->first_tag) return true;
-    return false;
+    return amqp_session_holds_message(&s->conn);
 }
 
 static bool take_frame_zero(struct amqp_session *s, const struct amqp_frame *f)
 {
     struct amqp_method m;
     if (f->type == AMQP_FRAME_METHOD && s->declares_ahead) return false; /* who has close-ok finds the queues */
-    if (f->type == AMQP_FRAME_METHOD && close_awaits_commit(s, f)) return false;
+    if (f->type == AMQP_FRAME_METHOD && close_must_wait(s, f)) return false;
     s->conn.received_frames++;
     switch (f->type) {
     case AMQP_FRAME_HEARTBEAT:

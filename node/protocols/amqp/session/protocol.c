@@ -100,6 +100,7 @@ const struct conn_protocol amqp_protocol = {
     .tick = tick,
     .time_out = time_out,
     .owes_replies = owes_replies,
+    .holds_message = amqp_session_holds_message,
     .step = amqp_session_step,
     .skim = amqp_session_skim,
     .unfinished_bytes = unfinished_bytes,

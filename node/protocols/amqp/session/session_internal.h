@@ -81,6 +81,7 @@ static inline struct amqp_session *amqp_of(const struct session *session)
 /* These implement struct conn_protocol. */
 enum conn_step amqp_session_step(struct conn *conn, struct fifo *input);
 bool amqp_session_skim(struct conn *conn, struct fifo *input);
+bool amqp_session_holds_message(const struct conn *conn);
 void amqp_session_turn_end(struct conn *conn);
 void amqp_session_drained(struct conn *conn);
 void amqp_session_alarm_changed(struct conn *conn);

@@ -79,6 +79,8 @@ struct conn_protocol {
 
     /* The remaining functions may be NULL. */
 
+    /* Returns true if a whole message has been taken from the input, and waits to be routed. */
+    bool (*holds_message)(const struct conn *c);
     /* Takes whole frames of a client that is gone without carrying them out. Returns true at the client's goodbye. */
     bool (*skim)(struct conn *c, struct fifo *input);
     /* Frames at most `size_max` bytes of a body from conn_put_body(), and returns how many. NULL: it needs no frames. */

@@ -80,7 +80,13 @@ static size_t input_buffered(struct conn *c, struct slice bytes)
     return used;
 }
 
-/* Frames that only the budget has held back move into the buffer, so that they survive the end of the socket. */
+static bool holds_message(const struct conn *c)
+{
+    return c->phase == CONN_RUNNING && conn_protocol_of(c)->holds_message && conn_protocol_of(c)->holds_message(c);
+}
+
+/* Frames that only the budget or an unrouted message has held back move into the buffer, so that they survive the end of
+ * the socket. */
 static size_t input_in_place(struct conn *c, struct slice bytes)
 {
     struct fifo borrowed = {.bytes = {.data = (uint8_t *)bytes.data, .size = bytes.size}};
@@ -92,7 +98,7 @@ static size_t input_in_place(struct conn *c, struct slice bytes)
     }
     struct fifo *input = c->input.bytes.size ? &c->input : &borrowed;
     if (input != &borrowed) buf_put_slice(&input->bytes, bytes);
-    bool keeps = run(c, input, &advanced) == CONN_ADVANCED || c->gathers;
+    bool keeps = run(c, input, &advanced) == CONN_ADVANCED || c->gathers || (c->has_work && holds_message(c));
     struct slice rest = fifo_rest(input);
     c->left_with_caller = keeps || rest.size > bytes.size ? 0 : rest.size;
     input->taken += c->left_with_caller;
@@ -121,6 +127,7 @@ bool session_stalled(const struct session *s)
 bool session_has_backlog(const struct session *s)
 {
     const struct conn *c = conn_of(s);
+    if (c->hung_up && holds_message(c)) return true;
     return c->has_work && (c->input.bytes.size || !conn_protocol_of(c)->reads_in_place);
 }
 

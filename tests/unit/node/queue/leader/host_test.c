@@ -320,13 +320,25 @@ static void a_mixed_cluster_waits_until_an_older_node_doubts_its_topology(void *
 
 static void the_wait_for_the_former_leader_includes_the_election(void **state)
 {
-    enum { ELECTION_MS = 800 };
+    enum { ELECTION_MS = 600 };
     struct place *p = *state;
     p->broker.params.topology->members->level = LEVEL_OF_VERSION_1_3;
     p->host->former_leader = PEER;
     p->host->former_leader_heard_ms = p->broker.now_ms;
     p->broker.now_ms += ELECTION_MS;
     assert_int_equal(wait_of_a_change_ms(p), TOPOLOGY_LAG_MS - ELECTION_MS);
+}
+
+static void a_change_waits_for_the_lease_of_a_disconnected_node(void **state)
+{
+    enum { DISCONNECTED = 7 };
+    struct place *p = *state;
+    p->broker.params.topology->members->level = LEVEL_OF_VERSION_1_3;
+    assert_int_equal(wait_of_a_change_ms(p), TOPOLOGY_LAG_MS);
+    assert_false(meta_wait_grant_lease(p->host, PEER));
+    assert_true(meta_wait_grant_lease(p->host, DISCONNECTED));
+    assert_in_range(wait_of_a_change_ms(p), TOPOLOGY_LEASE_MS, TOPOLOGY_LAG_MS / 2);
+    assert_int_equal(wait_of_a_change_ms(p), 0);
 }
 
 static bool only_node_9_is_connected(void *self, uint8_t node)
@@ -408,6 +420,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_lagging_node_delays_one_change_and_is_awaited_again_when_it_has_caught_up,
                                         set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_mixed_cluster_waits_until_an_older_node_doubts_its_topology, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(a_change_waits_for_the_lease_of_a_disconnected_node, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(the_wait_for_the_former_leader_includes_the_election, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_policy_waits_for_a_node_that_was_just_cut_off, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_reply_names_a_connected_leader_that_lacks_a_policy, set_up_host,
