@@ -87,6 +87,12 @@ bool memory_account_is_short(struct memory_account *a, uint64_t now_ms)
     return a->usable_bytes && measure(a, now_ms) >= a->usable_bytes;
 }
 
+/* Returns what is left of the half that small owners share. */
+static uint64_t left_of_reserve(struct memory_account *a, uint64_t now_ms)
+{
+    return u64_min(minus(a->usable_bytes + a->assured_bytes, used_bytes(a, now_ms)), a->assured_bytes);
+}
+
 uint64_t memory_account_allowance(struct memory_account *a, enum memory_use use, uint64_t now_ms)
 {
     uint64_t total = memory_account_total(a, use);
@@ -94,14 +100,18 @@ uint64_t memory_account_allowance(struct memory_account *a, enum memory_use use,
     /* No owner holds more than the total, so none can have reached an allowance above it. */
     if (!a->usable_bytes || total < MEMORY_ALLOWANCE_FACTOR * assured) return MEMORY_UNLIMITED;
     /* Dozens of large owners leave nothing free, and that must not stop the small ones. */
-    uint64_t reserve = u64_min(minus(a->usable_bytes + a->assured_bytes, used_bytes(a, now_ms)), a->assured_bytes);
-    uint64_t least = u64_max(reserve / SMALL_OWNER_DIVISOR, a->owner_min_bytes);
+    uint64_t least = u64_max(left_of_reserve(a, now_ms) / SMALL_OWNER_DIVISOR, a->owner_min_bytes);
     return u64_max(MEMORY_ALLOWANCE_FACTOR * u64_max(memory_account_free_bytes(a, now_ms), assured), least);
 }
 
 uint64_t memory_account_state_allowance(struct memory_account *a, uint64_t now_ms)
 {
     return u64_max(memory_account_free_bytes(a, now_ms), a->assured_bytes);
+}
+
+uint64_t memory_account_vhost_allowance(struct memory_account *a, uint64_t least_bytes, uint64_t now_ms)
+{
+    return u64_max(u64_max(memory_account_free_bytes(a, now_ms), left_of_reserve(a, now_ms)), least_bytes);
 }
 
 uint64_t memory_account_object_allowance(struct memory_account *a, struct memory_objects objects, uint64_t now_ms)

@@ -35,15 +35,8 @@ enum memory_use {
     USE_TRANSACTIONS,
     USE_UNACKED, /* with delayed retries */
     USE_REPLIES, /* Replies and returned messages that clients have not read. */
-    /* These are replicated state, and include the copies that checkpoints make. */
-    USE_HALVES,
-    USE_PRODUCERS,
-    USE_PENDING,
-    USE_LOOKAHEAD,
-    USE_ANNOTATIONS,
-    USE_ALL_ANNOTATIONS, /* with those of pending messages */
-    USE_OFFSETS,
-    USE_INDEXES,
+    USE_STATE,     /* the replicated state of all vhosts (node/queue/port/vhost_state.h) */
+    USE_PRODUCERS, /* the part of it that idempotent Kafka producers take */
     /* The resident memory does not show these. */
     USE_SOCKETS,  /* the kernel's buffers */
     USE_RESERVED, /* what claims have been granted, and do not use yet */
@@ -107,9 +100,11 @@ bool memory_account_fits(struct memory_account *a, uint64_t returned_bytes, uint
 bool memory_account_is_short(struct memory_account *a, uint64_t now_ms);
 /* Returns the bytes below which a channel or a connection may grow, or MEMORY_UNLIMITED. */
 uint64_t memory_account_allowance(struct memory_account *a, enum memory_use use, uint64_t now_ms);
-/* Returns the bytes that one kind of replicated state may take on the node, or MEMORY_UNLIMITED. That is less than a
+/* Returns the bytes that the replicated state of all vhosts may take on the node, or MEMORY_UNLIMITED. That is less than a
  * client's allowance, because such state outlives its clients. */
 uint64_t memory_account_state_allowance(struct memory_account *a, uint64_t now_ms);
+/* Returns what one vhost may hold beyond that. It falls to `least_bytes` as half of the reserve fills. */
+uint64_t memory_account_vhost_allowance(struct memory_account *a, uint64_t least_bytes, uint64_t now_ms);
 
 /* The estimated memory of a node's clients and definitions, when somebody wants another one. */
 struct memory_objects {

@@ -4,7 +4,8 @@
 
 #include "base/slice.h"
 
-__extension__ typedef __int128 operand_integer; /* It holds both long and ulong. */
+/* It holds both long and ulong. For its alignment, see base/mem_owner.h. */
+__extension__ typedef __int128 operand_integer __attribute__((aligned(8)));
 
 enum operand_kind { OPERAND_NULL, OPERAND_BOOLEAN, OPERAND_INTEGER, OPERAND_REAL, OPERAND_BYTES, OPERAND_OTHER };
 

@@ -7,7 +7,7 @@
 /* The reasons that blocked connections get. A vhost that is far above its quota also loses the exceptions to the block. */
 #define VHOST_QUOTA_REACHED "the vhost has reached its storage quota"
 #define VHOST_QUOTA_FAR_ABOVE "the vhost is far above its storage quota"
-#define VHOST_QUOTA_MEMORY "low on memory: the vhost has too many queues with a backlog" /* It needs no quota. */
+#define VHOST_QUOTA_MEMORY "low on memory: the queues of the vhost take too much" /* It needs no quota. */
 
 /* Both take the reason for which publishers are blocked, which may be NULL. */
 static inline bool vhost_quota_is_far_above(const char *reason)

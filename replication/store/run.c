@@ -1,4 +1,5 @@
 /* A run's life, and what the machine appends to it. */
+#include "base/mem_owner.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -231,6 +232,7 @@ static void on_departed(struct job *job)
 
 static void depart(struct run *r, bool retires)
 {
+    struct mem_owner *stream = mem_owner_switch(NULL); /* The job may outlive its stream. */
     struct departure *d = mem_zalloc(sizeof *d);
     *d = (struct departure){.job = {.run = run_departure, .done = on_departed}, .store = r->store, .retires = retires};
     d->number = r->number;
@@ -238,6 +240,7 @@ static void depart(struct run *r, bool retires)
     r->store->reads++;
     r->store->runs.departures++;
     executor_submit(r->store->params.run_executor, &d->job);
+    mem_owner_switch(stream);
 }
 
 static void run_free(struct run *r)

@@ -36,7 +36,7 @@ VARIANTS = {
     "group %s": ("node/runtime/engine/carrier.c", r"leads \? (.*)"),
     "group=G member_%s": ("replication/group/change.c", r"names\[\] = (.*)"),
     "link %s": ("node/runtime/link_runner/plan.c", r"words\[\] = (.*)"),
-    "node %s_limited": ("node/queue/port/vhost_state.c", r'USE_\w+, ("\w+")'),
+    "node %s_limited": ("node/queue/port/vhost_state.c", r'\[STATE_\w+\] = \{("\w+")'),
     "node shards_%s": ("node/runtime/shard/spread.c", r'say\(s, LOG_\w+, ("\w+")'),
     "replica %s": ("node/runtime/engine/replica.c", r'stop_for\(e, ("\w+")'),
 }

@@ -1,5 +1,6 @@
 /* The machines of a node's groups under watch: after each entry their invariants hold, and all replicas agree. */
 #include "node/queue/machine/core/core.h"
+#include "node/queue/machine/strict_limit.h"
 #include "node/queue/port/check.h"
 #include "replication/group/check.h"
 #include "replication/group/group_internal.h"
@@ -9,6 +10,11 @@
 #include "tests/sim/exceptions.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/swarm/hooks.h"
+
+enum {
+    UNOWNED_BYTES_MAX = 64 << 10,
+    ORPHANED_BYTES_MAX = 512 << 10, /* Checkpoints and jobs keep the pages and buffers of deleted queues for a while. */
+};
 
 static void tell_applied(const struct sim_group *g, const struct entry *e)
 {
@@ -29,6 +35,32 @@ bool node_has_lost_state(const struct sim_node *n, uint32_t id)
     return group && group->damage.is_broken;
 }
 
+struct unowned {
+    const struct queue_machine *machine;
+    const struct topology *topology;
+    uint64_t bytes, orphaned_bytes;
+};
+
+static void add_unowned(void *arg, struct slice vhost, uint64_t queue, uint64_t bytes)
+{
+    struct unowned *u = arg;
+    if (vhost.size) return;
+    if (!queue) u->bytes += bytes;
+    else if (!queue_machine_settings(u->machine, queue) && !topology_queue_by_id(u->topology, queue)) u->orphaned_bytes += bytes;
+}
+
+/* What the machine has allocated must belong to a queue or a vhost, or no limit would ever stop its growth. */
+static void check_owners(const struct sim_group *g)
+{
+    const struct queue_machine *queues = g->id ? node_queues(g->node, g->id) : NULL;
+    if (!queues) return;
+    struct unowned unowned = {queues, node_topology(g->node)};
+    queue_machine_counted_owners(queues, add_unowned, &unowned);
+    if (unowned.bytes > UNOWNED_BYTES_MAX || unowned.orphaned_bytes > ORPHANED_BYTES_MAX)
+        world_fail(g->node->w, "node %u group %u has %llu bytes of state without an owner, and %llu of deleted queues",
+                   g->node->id, g->id, (unsigned long long)unowned.bytes, (unsigned long long)unowned.orphaned_bytes);
+}
+
 static void watched_apply(void *self, const struct entry *e, struct effects *effects)
 {
     struct sim_group *g = self;
@@ -40,6 +72,7 @@ static void watched_apply(void *self, const struct entry *e, struct effects *eff
     if (!g->inner.ops->check(g->inner.self, &err))
         world_fail(g->node->w, "node %u group %u after entry %llu: %s", g->node->id, g->id,
                    (unsigned long long)e->index, err.text);
+    check_owners(g);
     agreement_applied(g->node->w->agreement, g->node->id, g->id, e, g->inner.ops->digest(g->inner.self));
     if (g->node->w->site_hooks) g->node->w->site_hooks->applied(g->node, g->id, e);
 }

@@ -180,15 +180,19 @@ static void add_vhosts(struct shard *s, void *arg)
     }
 }
 
-static void add_limited_state(void *arg, struct slice vhost, const char *kind, uint64_t bytes)
+/* add_queues() has what belongs to a queue. */
+static void add_state(void *arg, struct slice vhost, uint64_t queue, uint64_t bytes)
 {
-    (void)kind;
-    add_to(&((struct survey *)arg)->vhosts, vhost, bytes, 0, 0);
+    struct survey *survey = arg;
+    (void)queue;
+    if (vhost.size) survey->bytes[QUEUES] += bytes;
+    add_to(&survey->vhosts, vhost, bytes, 0, 0);
 }
 
-static void add_limited_vhosts(struct shard *s, void *arg)
+static void add_state_of_vhosts(struct shard *s, void *arg)
 {
-    vhost_states_list(&unacked_budget_of(shard_broker(s))->vhosts, add_limited_state, arg);
+    const struct queue_machine *m = broker_queues(shard_broker(s), ((struct survey *)arg)->group);
+    if (m) queue_machine_counted_owners(m, add_state, arg);
 }
 
 static void add_creators(struct shard *s, void *arg)
@@ -253,9 +257,9 @@ json_t *memory_survey_here(struct http *h)
         survey.body_bytes = 0;
         walk(s, sum_bodies, &survey);
         walk(s, add_queues, &survey);
+        shard_call_any(s, add_state_of_vhosts, &survey);
     }
     walk(node_shard(node, 0), add_vhosts, &survey);
-    for (uint16_t i = 0; i < settings->shard_count; i++) shard_call_any(node_shard(node, i), add_limited_vhosts, &survey);
     walk(node_shard(node, 0), add_creators, &survey);
     uint64_t resident = process_resident_bytes();
     json_t *o = json_object();

@@ -244,11 +244,21 @@ void object_account_release_transaction(struct object_account *a, uint64_t bytes
 static enum rule_result admit_definition(struct principal *p, enum object_kind kind, struct slice creator,
                                          struct footprint object, struct refusal *refusal)
 {
-    const struct object_totals *totals = p->account->budget->totals;
+    const struct object_budget *b = p->account->budget;
+    const struct object_totals *totals = b->totals;
     uint64_t user_bytes = object_definition_bytes(totals, footprint_of_user(access_topology(p), creator));
     struct demand demand = {kind, creator, user_bytes, p->account->declared_bytes};
     if (!fits(p, &demand)) /* The object may exist already, or others may have been deleted. */
         return access_when_current(p, RULE_DONE) == RULE_WAIT ? RULE_WAIT : refuse(p, &demand, refusal);
+    /* A user's estimate knows nothing of the state that has filled the memory. */
+    if (b->is_vhost_full && b->is_vhost_full(b->log_arg, access_vhost(p)) && memory_account_is_short(b->memory, *b->now_ms)) {
+        if (access_when_current(p, RULE_DONE) == RULE_WAIT) return RULE_WAIT;
+        atomic_fetch_add(&b->totals->refusals[kind], 1);
+        return rule_refuse(refusal, kinds[kind].code,
+                           "no memory for another %s: the queues of vhost '%.*s' take too much; drain or delete some, or raise "
+                           "vm_memory_high_watermark",
+                           kinds[kind].name, (int)u64_min(access_vhost(p).size, SHOWN_NAME_MAX), (const char *)access_vhost(p).data);
+    }
     p->account->declared_bytes += object_definition_bytes(totals, object);
     return RULE_DONE;
 }

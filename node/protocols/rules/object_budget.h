@@ -53,8 +53,9 @@ struct object_totals {
 struct object_budget {
     struct object_totals *totals;
     uint64_t (*measure)(const struct session *session); /* Returns the bytes of its channels, consumers and links. */
-    struct memory_account *memory;                      /* NULL: nothing is refused, and the next three are not used. */
+    struct memory_account *memory;                      /* NULL: nothing is refused, and the next four are not used. */
     const uint64_t *now_ms;
+    bool (*is_vhost_full)(void *arg, struct slice vhost); /* whether it is blocked for its memory; may be NULL */
     void (*log_refusal)(void *arg, const struct principal *p, enum object_kind kind, struct slice owner, uint64_t bytes);
     void *log_arg;
     uint64_t log_at_ms;

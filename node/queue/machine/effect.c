@@ -1,6 +1,7 @@
 #include "node/queue/machine/effect.h"
 
 #include "base/mem.h"
+#include "base/mem_owner.h"
 
 /* Every Raft group would otherwise keep the memory of its widest entry. */
 enum { KEPT_CAPACITY_MAX = 8192 };
@@ -28,9 +29,18 @@ void effects_close(struct effects *e)
     effects_init(e);
 }
 
+/* The arrays belong to the leader, not to the queue that happens to fill them. */
+__attribute__((cold)) static void *grow(void *items, size_t *capacity, size_t item_size)
+{
+    struct mem_owner *owner = mem_owner_switch(NULL);
+    items = mem_grow(items, capacity, *capacity + 1, item_size);
+    mem_owner_switch(owner);
+    return items;
+}
+
 struct effect *effects_add(struct effects *e, uint8_t type, uint64_t port)
 {
-    if (e->count == e->capacity) e->items = mem_grow(e->items, &e->capacity, e->count + 1, sizeof *e->items);
+    if (e->count == e->capacity) e->items = grow(e->items, &e->capacity, sizeof *e->items);
     struct effect *item = &e->items[e->count++];
     *item = (struct effect){.type = type, .port = port};
     return item;
@@ -40,13 +50,15 @@ struct effect *effects_add(struct effects *e, uint8_t type, uint64_t port)
 void effects_hold(struct effects *e, struct blob *blob)
 {
     if (e->blob_count && e->blobs[e->blob_count - 1] == blob) return;
-    e->blobs = mem_grow(e->blobs, &e->blob_capacity, e->blob_count + 1, sizeof *e->blobs);
+    if (e->blob_count == e->blob_capacity) e->blobs = grow(e->blobs, &e->blob_capacity, sizeof *e->blobs);
     e->blobs[e->blob_count++] = blob_ref(blob);
 }
 
 struct slice effects_text(struct effects *e, struct slice text)
 {
+    struct mem_owner *owner = mem_owner_switch(NULL);
     struct blob *blob = blob_copy(text.data, text.size);
+    mem_owner_switch(owner);
     effects_hold(e, blob);
     blob_unref(blob);
     return slice_of(blob->data, blob->size);

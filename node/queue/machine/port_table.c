@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "base/mem_owner.h"
 #include "node/queue/machine/port_id.h"
 
 void port_table_init(struct port_table *t, const struct port_table_ops *ops, void *machine)
@@ -170,7 +171,9 @@ void port_table_reply(struct port_base *port, uint64_t number, uint8_t code, uni
     port->reply_code = code;
     port->reply = result;
     mem_free(port->reply_text);
+    struct mem_owner *previous = mem_owner_switch_like(port);
     port->reply_text = text.size ? (uint8_t *)mem_strndup((const char *)text.data, text.size) : NULL;
+    mem_owner_switch(previous);
     port->reply_text_size = (uint32_t)text.size;
     if (effects) emit_reply(port, effects);
 }
@@ -178,7 +181,9 @@ void port_table_reply(struct port_base *port, uint64_t number, uint8_t code, uni
 void port_table_refuse(struct port_base *port, uint64_t number, struct effects *effects)
 {
     size_t capacity = port->refused_capacity;
+    struct mem_owner *previous = mem_owner_switch_like(port);
     port->refused = mem_grow(port->refused, &capacity, port->refused_count + 1u, sizeof *port->refused);
+    mem_owner_switch(previous);
     port->refused_capacity = (uint32_t)capacity;
     port->refused[port->refused_count++] = number;
     say(effects, EFFECT_REFUSED, port->id, number);

@@ -23,7 +23,8 @@ enum state_kind {
     STATE_ALL_ANNOTATIONS, /* With those of pending messages. Such a queue also refuses outcomes that it has not paced. */
     STATE_LOOKAHEAD,       /* See lookahead_limit.h. */
     /* No request has this one. */
-    STATE_INDEXES, /* The index entries of ready messages that are not paged out. The vhost's publishers wait. */
+    STATE_INDEXES, /* The index entries of ready messages that are not paged out. The vhost's publishers wait, as they do for
+                    * all state that has no kind. */
     STATE_KINDS
 };
 
@@ -63,5 +64,10 @@ bool queue_machine_limits_queue(const struct queue_machine *m, enum state_kind k
 uint64_t queue_machine_state_bytes(const struct queue_machine *m, enum state_kind kind);
 /* Divides that memory among its owners, which can occur more than once. It may walk all queues. */
 void queue_machine_state_owners(const struct queue_machine *m, enum state_kind kind, usage_cb *each, void *arg);
+
+/* Returns what the machine has allocated for state of any kind, apart from objects and deliveries, which have other owners. */
+uint64_t queue_machine_counted_bytes(const struct queue_machine *m);
+/* Divides that memory among its owners. Queue 0 stands for none. It walks all queues. */
+void queue_machine_counted_owners(const struct queue_machine *m, usage_cb *each, void *arg);
 
 #endif

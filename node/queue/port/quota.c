@@ -104,6 +104,12 @@ const char *quota_blocks_vhost(const struct broker *b, struct slice vhost)
     return v ? v->reason : NULL;
 }
 
+bool quota_holds_for_memory(const struct broker *b, struct slice vhost)
+{
+    const struct vhost_usage *v = find_vhost(b, vhost);
+    return v && v->is_held;
+}
+
 const char *quota_blocks_connection(const struct broker_connection *c)
 {
     return c->is_over_quota ? quota_blocks_vhost(c->broker, buf_slice(&c->vhost)) : NULL;
@@ -303,8 +309,9 @@ void quota_hold_for_memory(struct broker *b, struct slice vhost, uint64_t bytes)
     if (b->now_ms < v->hold_log_at_ms) return;
     v->hold_log_at_ms = b->now_ms + LOG_AGAIN_MS;
     broker_note(b, 1,
-                "node backlogs_limited vhost=\"%.*s\" bytes=%llu action=\"memory is short, and many queues of the vhost "
-                "have a backlog, so its publishers are blocked; delete or drain those queues\"",
+                "node backlogs_limited vhost=\"%.*s\" bytes=%llu action=\"memory is short, and the vhost's queues and their "
+                "state take too much of it, so its publishers are blocked; drain or delete the queues that warrenctl "
+                "memory_top shows\"",
                 (int)vhost.size, (const char *)vhost.data, (unsigned long long)bytes);
 }
 

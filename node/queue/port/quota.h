@@ -26,6 +26,8 @@ struct quota_usage quota_usage_of(const struct broker *b, struct slice vhost);
 /* Return the reason to give to blocked publishers, or NULL if they may publish. */
 const char *quota_blocks_vhost(const struct broker *b, struct slice vhost);
 const char *quota_blocks_connection(const struct broker_connection *c);
+/* Returns whether any shard of the cluster blocks the vhost for its memory. */
+bool quota_holds_for_memory(const struct broker *b, struct slice vhost);
 
 /* Blocks the vhost's publishers on all nodes until quota_end_hold(), and logs the `bytes` of its indexes. The other shards
  * learn of it with the counts of connections (census.c), so it also ends when this node goes down. */

@@ -86,8 +86,9 @@ static void charge_replicas(struct broker *b, machine_finder *machine_of)
         struct replica_measure *part = &budget->measures[group];
         replace(&total->unacked_bytes, &part->unacked_bytes, m ? unacked_bytes(m) : 0);
         replace(&total->kafka_member_bytes, &part->kafka_member_bytes, m ? queue_machine_kafka_member_bytes(m) : 0);
+        replace(&total->state.counted_bytes, &part->state.counted_bytes, m ? queue_machine_counted_bytes(m) : 0);
         for (unsigned kind = 0; kind < STATE_KINDS; kind++)
-            replace(&total->state_bytes[kind], &part->state_bytes[kind], m ? queue_machine_state_bytes(m, kind) : 0);
+            replace(&total->state.bytes[kind], &part->state.bytes[kind], m ? queue_machine_state_bytes(m, kind) : 0);
     }
     memory_account_charge(memory_account_of(b), USE_UNACKED, total->unacked_bytes);
 }
@@ -255,7 +256,7 @@ void unacked_budget_turn(struct broker *b, machine_finder *machine_of)
     uint32_t former_max = budget->messages_max;
     charge_replicas(b, machine_of);
     follow_allowance(b, machine_of);
-    vhost_states_check(&budget->vhosts, b, machine_of, budget->total.state_bytes);
+    vhost_states_check(&budget->vhosts, b, machine_of, budget->total.state);
     follow_limits(b, machine_of, budget->messages_max != former_max);
     if (budget->ports && b->now_ms >= budget->report_at_ms) report_waiting_channels(b, machine_of);
 }

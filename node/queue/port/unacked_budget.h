@@ -23,7 +23,8 @@ enum { UNACKED_BYTES = 150 }; /* of one message, by estimate */
 
 /* What a replica held when it was last measured, or all of them together. */
 struct replica_measure {
-    uint64_t unacked_bytes, kafka_member_bytes, state_bytes[STATE_KINDS];
+    uint64_t unacked_bytes, kafka_member_bytes;
+    struct state_measure state;
 };
 
 /* It starts zeroed. */

@@ -1,8 +1,9 @@
 /* Limits the replicated state of the vhosts that fill the node's memory (docs/internals/decisions/0063-memory-account.md).
  *
- * Each kind of state (node/queue/machine/strict_limit.h) may take as much as is free. Beyond that, the shard finds out which
- * vhosts hold it, and limits those that hold more than the shard's part of the free memory. Other vhosts, and the other
- * kinds of the same vhost, are not affected. Nothing is walked while all kinds fit.
+ * A vhost has one sum: what the state machines have allocated for it, or their estimates if those are higher. All vhosts
+ * together may take as much as is free. Beyond that, the shard finds the vhosts that hold more than its part of the allowance,
+ * and stops what makes their state grow: a kind (node/queue/machine/strict_limit.h), or else their publishers. Nothing is
+ * walked while the state fits.
  *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_VHOST_STATE_H
@@ -23,17 +24,25 @@ struct state_verdict {
     struct buf owners;
 };
 
+/* The state of a replica, of a vhost or of a shard. */
+struct state_measure {
+    uint64_t counted_bytes;      /* by the allocator */
+    uint64_t bytes[STATE_KINDS]; /* by estimate */
+};
+
 /* It starts zeroed. */
 struct vhost_states {
-    bool is_exceeded[STATE_KINDS];
+    uint64_t ignored_bytes; /* of each count. Only a simulation sets it, because its memory is smaller than an empty queue. */
+    uint64_t held_count;    /* the vhosts whose publishers this shard blocks */
+    bool is_far_exceeded;
     struct map_str by_name;
     struct list holders;            /* It is valid only while there are `verdicts`. */
-    struct state_verdict *verdicts; /* by group; NULL while no kind is exceeded */
+    struct state_verdict *verdicts; /* by group; NULL while the state fits */
     uint64_t survey_at_ms;
 };
 
-/* Charges the `bytes` of the shard's replicas to its account, and renews the verdicts when that is due. */
-void vhost_states_check(struct vhost_states *s, struct broker *b, machine_finder *machine_of, const uint64_t bytes[STATE_KINDS]);
+/* Charges the `total` of the shard's replicas to its account, and renews the verdicts when that is due. */
+void vhost_states_check(struct vhost_states *s, struct broker *b, machine_finder *machine_of, struct state_measure total);
 /* Ends all limits, and frees their memory. `s` may be used again. */
 void vhost_states_close(struct vhost_states *s, struct broker *b);
 /* Logs the vhosts that a group's verdict limits, unless the `earlier` one did so too. */

@@ -4,6 +4,7 @@
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/stream/listing.h"
 #include "node/queue/port/fanout.h"
+#include "node/queue/port/quota.h"
 #include "node/queue/port/unacked_budget.h"
 #include "node/queue/port/unread_files.h"
 #include "node/runtime/shard/shard_internal.h"
@@ -127,11 +128,17 @@ static void log_refusal(void *broker, const struct principal *p, enum object_kin
                 object_kind_name(kind), SLICE_ARG(owner), (unsigned long long)bytes, p->peer);
 }
 
+static bool is_vhost_full(void *broker, struct slice vhost)
+{
+    return quota_holds_for_memory(broker, vhost);
+}
+
 struct object_budget *shard_object_budget(struct shard *s)
 {
     struct object_budget *objects = &clients_of(s)->objects;
     objects->memory = memory_account_of(shard_broker(s));
     objects->now_ms = &shard_broker(s)->now_ms;
+    objects->is_vhost_full = is_vhost_full;
     objects->log_refusal = log_refusal;
     objects->log_arg = shard_broker(s);
     return objects;

@@ -42,7 +42,7 @@ void thrift_second(struct shard *s)
     struct thrift *t = &s->thrift;
     bool has_alarm = shard_alarms(s, s->settings->node) & ALARM_MEMORY;
     struct memory_account *account = memory_account_of(shard_broker(s));
-    bool holds_publishers = unacked_budget_of(shard_broker(s))->vhosts.is_exceeded[STATE_INDEXES];
+    bool holds_publishers = unacked_budget_of(shard_broker(s))->vhosts.held_count > 0;
     bool stops_messages = has_alarm || holds_publishers || memory_account_total(account, USE_WANTED);
     /* A consumer can stay at its limit for days, so that is worth no checkpoints. */
     if (stops_messages) engine_release_memory(s->engine);

@@ -19,6 +19,7 @@ enum {
     PLENTY_BYTES = 1 << 30,
     TINY_FREE_BYTES = UNACKED_BYTES,
     TINY_STATE_BYTES = 64,
+    EMPTY_QUEUES_BYTES = 128 << 10, /* of a vhost on a shard; they must not block it while its node is short of memory */
     CHECK_MS = 100,
     SPREAD_MS = 500, /* in which all shards of a healthy cluster learn that a hold has begun or ended */
 };
@@ -144,6 +145,7 @@ void shortage_turn(struct sim_shard *shard)
     const struct world *w = shard->node->w;
     struct memory_account *account = memory_account_of(engine_broker(shard->engine));
     account->usable_bytes = is_short(shard->node) ? RESIDENT_BYTES : PLENTY_BYTES;
+    unacked_budget_of(engine_broker(shard->engine))->vhosts.ignored_bytes = is_short(shard->node) ? EMPTY_QUEUES_BYTES : UINT64_MAX;
     uint64_t free_bytes = memory_account_free_bytes(account, w->now_ms);
     if (!free_bytes || !plan_has_small_steps(&w->swarm->plan)) return;
     account->usable_bytes -= free_bytes - TINY_FREE_BYTES;

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
+#include "base/mem_owner.h"
 
 enum { LARGE = 32 << 20, SMALL_PAGE = 4096 };
 
@@ -71,9 +72,46 @@ static void a_thread_returns_the_free_top_of_its_arena(void **state)
     assert_in_range(held[1], 0, 2 << 20);
 }
 
+static void *free_elsewhere(void *block)
+{
+    mem_free(block);
+    return NULL;
+}
+
+static void a_block_is_charged_until_it_is_freed(void **state)
+{
+    pthread_t thread;
+    (void)state;
+    struct mem_owner *sum = mem_owner_create(sizeof *sum, NULL);
+    struct mem_owner *first = mem_owner_create(sizeof *first, sum), *second = mem_owner_create(sizeof *second, sum);
+    char *unowned = mem_alloc(100);
+    assert_null(mem_owner_switch(first));
+    char *block = mem_strdup("kept"), *zeroed = mem_zalloc(1000);
+    unowned = mem_realloc(unowned, 5000);
+    assert_null(mem_owner_of(unowned));
+    assert_in_range(mem_owner_bytes(first), 1005, 1100);
+    mem_owner_switch(second);
+    block = mem_realloc(block, LARGE);
+    assert_string_equal(block, "kept");
+    assert_in_range(mem_owner_bytes(second), LARGE, LARGE + 65536);
+    assert_int_equal(mem_owner_bytes(sum), mem_owner_bytes(first) + mem_owner_bytes(second));
+    mem_owner_adopt(zeroed);
+    assert_int_equal(mem_owner_bytes(first), 0);
+    mem_owner_switch(NULL);
+    assert_int_equal(pthread_create(&thread, NULL, free_elsewhere, block), 0);
+    pthread_join(thread, NULL);
+    assert_in_range(mem_owner_bytes(sum), 1000, 1050);
+    mem_owner_release(first);
+    mem_owner_release(second);
+    mem_owner_release(sum);
+    mem_free(zeroed); /* It outlives its owners. */
+    mem_free(unowned);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_large_block_is_given_in_large_pages),
+                                       cmocka_unit_test(a_block_is_charged_until_it_is_freed),
                                        cmocka_unit_test(a_thread_returns_the_free_top_of_its_arena)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,6 +14,7 @@
 #include "node/queue/machine/clock.h"
 #include "node/queue/machine/core/compat.h"
 #include "node/queue/machine/core/former_histories.h"
+#include "node/queue/machine/core/owners.h"
 #include "node/queue/machine/core/part.h"
 #include "node/queue/machine/port_table.h"
 
@@ -53,7 +54,7 @@ struct queue_machine {
     struct map_u64 queues;
     struct queue **order; /* by ID */
     size_t queue_count, order_capacity;
-    struct queue *last; /* the result of the last lookup */
+    struct queue *last; /* the result of the last lookup, while that queue is charged (owners.h) */
 
     struct queues_state *queueing;
     struct streams_state *streams;
@@ -86,6 +87,7 @@ struct queue_machine {
     uint64_t paged_key_bytes; /* the memory of all deduplication keys that were ever paged out */
     uint64_t lowest_new_queue;                        /* See queue_machine_take_lowest_new(). */
     uint64_t discard_request, discarded;              /* See queue_machine_discarded(). */
+    struct state_owners owners;
     struct queue_machine_figures figures;
     struct pile *located_pieces; /* See core/relocation.h; NULL in an ordinary machine. */
     arrival_cb *arrival_watcher; /* NULL in an ordinary machine */

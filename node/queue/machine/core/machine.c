@@ -14,6 +14,7 @@ __attribute__((noinline)) static void apply_in_parts(struct queue_machine *m, st
                                                      struct effects *effects)
 {
     CHECK(command_known(command->type));
+    owners_charge_nobody(m);
     FOR_PARTS(part) {
         if (part->apply(m, port, command, chunk, effects)) return;
     }
@@ -41,7 +42,9 @@ void machine_command(void *machine, struct port_base *base, const struct command
 static void run_timers(struct queue_machine *m, struct effects *effects)
 {
     FOR_PARTS(part) {
-        if (part->next_deadline_ms(m) <= m->now_ms) part->run_timers(m, effects);
+        if (part->next_deadline_ms(m) > m->now_ms) continue;
+        owners_charge_nobody(m);
+        part->run_timers(m, effects);
     }
 }
 
@@ -73,6 +76,7 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     struct entry_cursor cursor;
     struct part chunk;
     if (!port_table_entry(&m->ports, &cursor, entry)) return;
+    struct mem_owner *outside = owners_enter(m);
     m->entry_index = entry->index;
     m->entry_selector_work = 0;
     m->entry_number++;
@@ -86,9 +90,11 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     run_timers(m, effects);
     while (entry_cursor_next(&cursor, &chunk)) {
         m->publish_series++;
+        owners_charge_nobody(m);
         port_table_apply(&m->ports, chunk, effects);
     }
     run_timers(m, effects); /* A message with a TTL of 0 expires unless it has found a consumer. */
+    mem_owner_switch(outside);
 }
 
 static uint64_t machine_deadline(void *self)
@@ -107,6 +113,7 @@ struct queue_machine *queue_machine_create(uint32_t group, struct store *store)
     struct queue_machine *m = mem_zalloc(sizeof *m);
     m->group = group;
     m->store = store;
+    state_owners_open(&m->owners);
     parts_open(m);
     return m;
 }
@@ -132,6 +139,7 @@ void queue_machine_destroy(struct queue_machine *m)
 {
     store_close_counts(m->store);
     parts_close(m);
+    state_owners_close(&m->owners);
     mem_free(m);
 }
 
@@ -168,7 +176,10 @@ static uint64_t machine_consumed_bytes(void *self)
 
 static bool machine_prepare(void *self)
 {
-    return queues_prepare(self);
+    struct mem_owner *outside = owners_enter(self);
+    bool has_more = queues_prepare(self);
+    mem_owner_switch(outside);
+    return has_more;
 }
 
 static size_t machine_stream_count(void *self)

@@ -28,6 +28,7 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     struct buf *b = checkpoint_manifest(c);
     bool exists = true;
     CHECK(!m->pinned.count);
+    owners_sweep(m);
     m->unsaved_weight = m->paged_in_bytes = 0;
     m->checkpoint_unacked = queue_machine_unacked(m);
     m->saving_count = m->unsaved_count;
@@ -100,6 +101,7 @@ static bool restore_blocks(struct queue_machine *m, struct reader *r)
         if (block->section) exists = reader_left(r) && *r->at == block->section;
         if (!exists) continue;
         if (block->section) reader_u8(r);
+        owners_charge_nobody(m);
         block->restore(m, r);
     }
     store_end_holders(m->store);
@@ -128,6 +130,7 @@ static int restore(struct queue_machine *m, struct slice manifest, struct err *e
     if (!parts_check(m, &broken))
         return (int)err_set(err, ERR_CORRUPT, "queue checkpoint: the manifest is inconsistent: %s", broken.text);
     FOR_PARTS(part) {
+        owners_charge_nobody(m);
         if (part->restored) part->restored(m);
     }
     return 0;
@@ -136,7 +139,9 @@ static int restore(struct queue_machine *m, struct slice manifest, struct err *e
 int machine_restore(void *self, struct slice manifest, struct err *err)
 {
     queue_machine_reset(self, true);
+    struct mem_owner *outside = owners_enter(self);
     int code = restore(self, manifest, err);
+    mem_owner_switch(outside);
     if (code) queue_machine_reset(self, true);
     return code;
 }

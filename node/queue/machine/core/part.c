@@ -85,7 +85,9 @@ bool machine_check(void *self, struct err *err)
 
 void queue_machine_promote(struct queue_machine *m, const struct promotion *p)
 {
+    struct mem_owner *outside = owners_enter(m);
     FOR_PARTS(part) part->promote(m, p);
+    mem_owner_switch(outside);
     CHECK(!p->is_fork || m->fork.id == p->fork_id);
 }
 

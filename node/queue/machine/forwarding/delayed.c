@@ -98,6 +98,7 @@ static struct delayed_exchange *find_exchange(const struct queue_machine *m, str
 static struct schedule *find_or_create(struct queue_machine *m, struct slice vhost, struct slice name, uint64_t owner)
 {
     struct delayed_exchange *x = find_exchange(m, vhost, name);
+    owners_charge_vhost(m, vhost);
     if (!x) {
         x = mem_alloc(sizeof *x + 1 + vhost.size + name.size);
         list_init(&x->schedules);
@@ -254,6 +255,7 @@ void delayed_seal(struct queue_machine *m)
     for (uint32_t sealed = 0; sealed < loose_max(m) && delayed_must_seal(m);) {
         struct schedule *s = find_most_loose(state);
         uint32_t count = s->loose_count < DELAYED_RUN_MAX ? (uint32_t)s->loose_count : DELAYED_RUN_MAX;
+        owners_charge_like(m, s);
         struct delayed_run *run = delayed_run_create(count, delayed_page_size(m));
         while (run->live < count) {
             struct pending_message *d = pop_loose(state, s);
@@ -305,6 +307,7 @@ struct pending_message *delayed_release(struct queue_machine *m, uint64_t *run)
 {
     struct schedule *s = next_schedule(m);
     CHECK(s);
+    owners_charge_like(m, s);
     *run = run_is_next(s) ? s->runs[0]->number : 0;
     struct pending_message *d = *run ? pop_from_run(m, s) : pop_loose(&m->forwarding->delayed, s);
     update(m, s);

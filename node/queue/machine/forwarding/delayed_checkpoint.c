@@ -214,6 +214,10 @@ void delayed_runs_restore(struct queue_machine *m, struct reader *r)
             delayed_run_destroy(m, run);
             return;
         }
+        if (run->spilled) spill_class_charge(m, run->spilled);
+        else owners_charge_vhost(m, run->vhost);
+        mem_owner_adopt(run);
+        mem_owner_adopt(run->holes);
         const uint8_t *start = r->at;
         delayed_layout_restore(m, r, run);
         relocation_note_piece(m, (struct located_piece){slice_of(start, (size_t)(r->at - start)), .run = run});

@@ -156,6 +156,7 @@ static void find_head(struct queue_machine *m, struct delayed_run *run)
 
 static struct pending_message *take_pending(struct queue_machine *m, struct delayed_run *run, uint32_t position)
 {
+    owners_charge_like(m, run);
     struct pending_message *d = run->spilled ? spill_class_instantiate(run->spilled) : pending_create(PENDING_DELAYED);
     struct resident_message message = take(m->store, run, position);
     describe(run, &message, d);

@@ -12,6 +12,7 @@ static void destroy(struct former_route *route)
 static struct former_route *put(struct queue_machine *m, uint64_t queue, const struct queue_settings *settings)
 {
     CHECK(settings->origin.queue.data);
+    owners_charge_queue_id(m, queue);
     struct former_route *route = mem_zalloc(sizeof *route);
     route->queue = queue;
     route->settings = queue_settings_copy(settings);

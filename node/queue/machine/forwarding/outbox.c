@@ -70,6 +70,7 @@ static void lane_append(struct outbox *o, const struct forward_destination *to, 
 {
     struct lane *lane = map_u64_get(&o->lanes, to->target);
     CHECK(last_number(lane) < d->number);
+    struct mem_owner *previous = mem_owner_switch_like(d);
     if (!lane) {
         lane = mem_zalloc(sizeof *lane);
         lane->outbox = o;
@@ -79,15 +80,18 @@ static void lane_append(struct outbox *o, const struct forward_destination *to, 
         map_u64_set(&o->lanes, to->target, lane);
         list_append(&o->lane_order, &lane->link);
     }
+    mem_owner_switch(previous);
     lane_push(lane, d, to->details);
 }
 
 void lane_push(struct lane *lane, struct pending_message *d, struct slice details)
 {
+    struct mem_owner *previous = mem_owner_switch_like(d);
     if (lane->end - lane->head == lane->capacity)
         lane->items =
             circular_grow(lane->items, sizeof *lane->items, &lane->capacity, LANE_CAPACITY_MIN, lane->head, lane->end);
     details.data = details.size ? (const uint8_t *)mem_strndup((const char *)details.data, details.size) : NULL;
+    mem_owner_switch(previous);
     lane->end++;
     *lane_item_at(lane, lane->end - 1) = (struct lane_item){d, details};
     lane->copies += pending_is_replayed(d);

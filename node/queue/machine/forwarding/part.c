@@ -126,12 +126,28 @@ static void digest_inboxes(const struct queue_machine *m, struct buf *b, struct 
     tombstones_encode(&m->forwarding->tombstones, b);
 }
 
+/* A key begins with the ID of its exchange and the name of its vhost (postponed.c). */
+static void charge_delay_producers(struct queue_machine *m)
+{
+    const struct recall *producers = &m->forwarding->delay_producers.highest;
+    LIST_FOR(&producers->order, link) {
+        const struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);
+        struct reader key = reader_of(slice_of(e->key, e->size));
+        reader_varint(&key);
+        owners_charge_vhost(m, reader_counted(&key));
+        mem_owner_adopt(e);
+    }
+    mem_owner_adopt(producers->entries.slots);
+}
+
 static void restore_inboxes(struct queue_machine *m, struct reader *r)
 {
     CHECK(!m->forwarding->exchange_inbox.count);
     inbox_decode(&m->forwarding->exchange_inbox, r);
     recall_decode(&m->forwarding->delay_producers.highest, r);
+    charge_delay_producers(m);
     if (machine_has(m, SINCE_EXACT_SEQUENCES)) producers_decode_gaps(&m->forwarding->delay_producers, r);
+    owners_charge_objects(m);
     tombstones_decode(&m->forwarding->tombstones, r);
 }
 

@@ -104,9 +104,23 @@ uint64_t forwarding_unrouted_count(const struct queue_machine *m)
     return m->forwarding->unrouted_count;
 }
 
+void pending_charge(struct queue_machine *m, const struct pending_message *d)
+{
+    struct reader targets = reader_of(d->targets);
+    if (d->vhost.size) owners_charge_vhost(m, d->vhost);
+    else if (d->kind == PENDING_CONTROL) owners_charge_objects(m); /* It belongs to a client's transaction. */
+    else if (d->kind == PENDING_MOVED && d->targets.size) owners_charge_queue_id(m, reader_le64(&targets));
+    else owners_charge_queue_id(m, d->source);
+    mem_owner_adopt(d);
+    mem_owner_adopt(d->vhost.data);
+    mem_owner_adopt(d->targets.data);
+    mem_owner_adopt(d->annotations);
+}
+
 void pending_count(struct queue_machine *m, struct pending_message *d)
 {
     CHECK(!d->lanes);
+    pending_charge(m, d);
     if (d->annotations) spill_charge(m, d, d->annotations->size);
     if (d->source) forwarding_begins(m, d->source, d->kind, 1);
     delayed_count_outside(m, d, true);

@@ -14,6 +14,7 @@ void postponed_insert(struct queue_machine *m, struct pending_message *d)
     struct forwarding_state *state = m->forwarding;
     CHECK(!d->number);
     CHECK(!d->lanes);
+    pending_charge(m, d);
     if (d->kind == PENDING_DELAYED && machine_has(m, SINCE_DELAYED_RUNS)) {
         delayed_insert(m, d);
         return;
@@ -73,6 +74,7 @@ bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks 
     buf_put_counted(&key, routing_key);
     buf_put_slice(&key, marks->producer);
     struct producers *producers = &m->forwarding->delay_producers;
+    owners_charge_vhost(m, marks->vhost);
     bool duplicate = producers_know(producers, buf_slice(&key), marks->sequence);
     if (!duplicate)
         producers_note_stored(producers, buf_slice(&key), marks->sequence, machine_has(m, SINCE_EXACT_SEQUENCES));

@@ -82,6 +82,8 @@ static inline bool pending_is_replayed(const struct pending_message *d)
 
 /* Adds a new or restored message to the counts that its source queue and the other parts keep. */
 void pending_count(struct queue_machine *m, struct pending_message *d);
+/* Charges the message, and what is allocated next, to its vhost, its target or its source (core/owners.h). */
+void pending_charge(struct queue_machine *m, const struct pending_message *d);
 /* Gives the message the next number, and appends it to the unrouted ones. */
 void pending_append_unrouted(struct queue_machine *m, struct pending_message *d, struct effects *effects);
 /* Adds the message's EFFECT_DEAD_LETTER. */

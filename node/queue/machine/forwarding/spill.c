@@ -144,6 +144,7 @@ static void make_runs(struct queue_machine *m, struct classes *c, struct pending
     if (count) qsort(messages, count, sizeof(struct pending_message *), by_class_and_key);
     for (size_t at = 0; at < count;) {
         struct class_node *node = &c->nodes[messages[at]->class_index];
+        owners_charge_like(m, messages[at]);
         struct delayed_run *run =
             delayed_run_create((uint32_t)u64_min(node->members, DELAYED_RUN_MAX), delayed_page_size(m));
         CHECK(at + run->count <= count);

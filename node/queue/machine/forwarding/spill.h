@@ -62,6 +62,8 @@ void spill_class_encode(const struct pending_message *d, struct buf *b);
 bool spill_class_decode(const struct queue_machine *m, struct delayed_run *run, struct slice encoded);
 /* Frees a class, which may be NULL. */
 void spill_class_destroy(struct queue_machine *m, struct spill_class *c);
+/* Charges a restored class to the owner of its messages (core/owners.h). */
+void spill_class_charge(struct queue_machine *m, const struct spill_class *c);
 /* Returns a new message of the class, without content. */
 struct pending_message *spill_class_instantiate(const struct spill_class *c);
 

@@ -77,6 +77,14 @@ bool spill_class_decode(const struct queue_machine *m, struct delayed_run *run, 
     return !r.failed && (d->lanes || d->kind != PENDING_DELAYED);
 }
 
+void spill_class_charge(struct queue_machine *m, const struct spill_class *c)
+{
+    pending_charge(m, c->sample);
+    mem_owner_adopt(c);
+    mem_owner_adopt(c->encoded.data);
+    mem_owner_adopt(c->target_ids.data);
+}
+
 void spill_class_destroy(struct queue_machine *m, struct spill_class *c)
 {
     if (!c) return;

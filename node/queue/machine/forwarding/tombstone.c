@@ -48,8 +48,10 @@ void tombstones_clear(struct tombstones *all)
 void tombstone_create(struct queue_machine *m, uint64_t queue, struct inbox *inbox)
 {
     CHECK(machine_has(m, SINCE_TOMBSTONES));
+    owners_charge_objects(m);
     struct tombstone *t = add(&m->forwarding->tombstones, queue, false);
     if (!inbox) return;
+    mem_owner_adopt(inbox->sources);
     t->inbox = *inbox;
     *inbox = (struct inbox){0};
 }

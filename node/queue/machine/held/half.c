@@ -381,6 +381,7 @@ bool half_take(struct queue_machine *m, const struct command_enqueue *c, const s
     struct enqueue_store store;
     bool done;
     CHECK(enqueue_store_next(&stores, &store));
+    owners_charge_vhost(m, c->marks.vhost);
     if (store.owner) machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
     find_key(m, &c->marks, &store, &key);
     if (!claim_key(m, buf_slice(&key), store.owner)) {

@@ -72,6 +72,7 @@ static void restore(struct queue_machine *m, struct reader *r)
     names.dead_letter_exchange = read_name(r, which & HALF_HAS_DEAD_LETTER_EXCHANGE);
     if (!id.size || vhost.size > UINT8_MAX || map_str_get(&m->held->halves.open, names.key)) reader_fail(r);
     if (r->failed) return;
+    owners_charge_vhost(m, vhost);
     struct half *h = half_make(&names);
     h->serial = reader_le64(r);
     h->since_ms = reader_le64(r);

@@ -91,6 +91,7 @@ void history_keep(struct queue_machine *m, struct slice vhost, const struct enqu
 {
     struct history *h = find(m, vhost, store->exchange);
     CHECK(content->blob);
+    owners_charge_vhost(m, vhost);
     if (!h) h = create(m, vhost, store->exchange);
     if (store->owner < h->owner) return; /* The exchange has been deleted and created again. */
     if (store->owner > h->owner) trim(m, h, 0, REMOVED_EXCHANGE_DELETED);
@@ -223,6 +224,7 @@ void histories_restore(struct queue_machine *m, struct reader *r)
     for (uint64_t count = reader_varint(r); count; count--) {
         struct slice vhost = manifest_read_name(r), exchange = manifest_read_name(r);
         if (r->failed) return;
+        owners_charge_vhost(m, vhost);
         struct history *h = create(m, vhost, exchange);
         if (machine_has(m, SINCE_ACCOUNTING)) h->owner = reader_varint(r);
         for (uint64_t n = reader_varint(r); n && !r->failed; n--) kept_message_restore(m, r, append(h));

@@ -65,7 +65,15 @@ void outcomes_restore(struct queue_machine *m, struct reader *r)
 {
     struct recall *resident = &outcomes_key_set(m)->resident;
     CHECK(!recall_count(resident));
-    recall_decode(resident, r);
+    for (uint64_t left = reader_varint(r); left && !r->failed; left--) {
+        struct slice key = reader_counted(r), user, vhost, id;
+        uint64_t value = reader_varint(r);
+        if (recall_find(resident, key)) reader_fail(r);
+        if (r->failed) break;
+        half_key_read(key, &user, &vhost, &id);
+        owners_charge_vhost(m, vhost);
+        recall_add(resident, key, value);
+    }
     keys_note_resident(m->keys, 0, recall_count(resident));
 }
 

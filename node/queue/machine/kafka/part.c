@@ -110,6 +110,7 @@ static bool apply(struct queue_machine *m, struct machine_port *port, const stru
     if (is_valid && c.op >= KAFKA_GROUP_OP_INIT_PRODUCER && kafka_transaction_step_decode(c.op, c.data, &step))
         call.step = step;
     const struct kafka_vhost *v = is_valid ? kafka_vhost_find(m, c.vhost, c.vhost_id) : NULL;
+    if (is_valid) owners_charge_vhost(m, c.vhost);
     if (v) call.group = (struct kafka_group *)sorted_set_find(&v->groups, c.name);
     kafka_operation *operation = is_valid ? operations[c.op] : NULL;
     if (!operation) kafka_reply(&call, CONSUMER_GROUP_INVALID, (struct slice){0});

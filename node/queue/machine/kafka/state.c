@@ -78,6 +78,7 @@ struct kafka_group *kafka_group_create(struct queue_machine *m, struct slice vho
     struct kafka_state *state = m->kafka;
     struct kafka_vhost *v = kafka_vhost_find(m, vhost, vhost_id);
     if (v && v->group_count >= KAFKA_VHOST_GROUPS_MAX) return NULL;
+    owners_charge_vhost(m, vhost);
     struct kafka_group *g = mem_zalloc(sizeof *g);
     kafka_text_set(&g->name, name);
     g->vhost = kafka_vhost_acquire(m, vhost, vhost_id);

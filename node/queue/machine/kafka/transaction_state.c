@@ -65,6 +65,7 @@ static uint64_t unused_producer(const struct queue_machine *m, uint64_t producer
 struct kafka_transactional_id *kafka_id_create(struct queue_machine *m, struct slice vhost, uint64_t vhost_id,
                                                struct slice name, uint64_t producer)
 {
+    owners_charge_vhost(m, vhost);
     struct kafka_transactional_id *id = mem_zalloc(sizeof *id);
     id->base = (struct kafka_holder){.vhost = kafka_vhost_acquire(m, vhost, vhost_id),
                                      .producer = unused_producer(m, producer)};
@@ -120,6 +121,7 @@ struct kafka_share *kafka_share_create(struct queue_machine *m, struct slice vho
                                        struct slice name, uint64_t producer)
 {
     uint64_t key = __builtin_bswap64(producer);
+    owners_charge_vhost(m, vhost);
     struct kafka_share *share = mem_zalloc(sizeof *share);
     share->base =
         (struct kafka_holder){.vhost = kafka_vhost_acquire(m, vhost, vhost_id), .producer = producer, .is_share = true};

@@ -47,8 +47,10 @@ static void run_timers(struct queue_machine *m, struct effects *effects)
 {
     (void)effects;
     size_t left = keys_shared_max(m) / 4 + 1;
-    for (size_t i = 0; i < m->queue_count && left; i++)
+    for (size_t i = 0; i < m->queue_count && left; i++) {
+        owners_charge_queue(m, m->order[i]);
         if (queue_dedup_of(m->order[i])) left -= dedup_page_out(queue_dedup_of(m->order[i]), left);
+    }
     outcomes_page_out(m, left);
 }
 
@@ -124,6 +126,8 @@ static void restore(struct queue_machine *m, struct reader *r)
     struct set_cursor cursor = {0};
     for (struct key_set *set; !r->failed && (set = next_set(m, &cursor));) {
         if (!reader_u8(r)) continue;
+        if (set != outcomes_key_set(m)) owners_charge_queue(m, m->order[cursor.next_queue - 1]);
+        else owners_charge_like(m, recall_oldest(&set->resident));
         struct paged_keys *paged = set->paged = paged_keys_create(m->keys, reader_le64(r));
         paged->checksum = reader_le64(r);
         paged->next_number = reader_varint(r);

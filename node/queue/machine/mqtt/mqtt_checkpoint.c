@@ -126,6 +126,7 @@ static void restore_session(struct queue_machine *m, struct reader *r, struct mq
     struct mqtt_record *s = mqtt_record_create(v, client_id, serial);
     buf_set(&s->user, reader_counted(r));
     restore_owners(m, r, s);
+    owners_charge_like(m, s);
     s->expiry_s = (uint32_t)reader_varint(r);
     s->will_delay_s = (uint32_t)reader_varint(r);
     s->expires_ms = reader_varint(r);

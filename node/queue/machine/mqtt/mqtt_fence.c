@@ -87,7 +87,9 @@ static struct fence *raise_to(struct queue_machine *m, struct mqtt_stamp stamp)
     struct fence *fence = find(m, stamp.client);
     if (!fence) {
         make_room(m);
+        struct mem_owner *previous = mem_owner_switch(m->owners.objects); /* A stamp has no vhost. */
         fence = create(&m->mqtt->fences, stamp.client);
+        mem_owner_switch(previous);
     }
     fence->stamp = stamp;
     fence->raised_ms = m->now_ms;
@@ -177,6 +179,7 @@ void mqtt_fences_restore(struct queue_machine *m, struct reader *r)
     CHECK(!mqtt_fences_exist(m));
     m->mqtt->fences.last_generation = reader_varint(r);
     if (!machine_has(m, SINCE_MQTT_ORDER) || m->mqtt->fences.last_generation > INT64_MAX) reader_fail(r);
+    owners_charge_objects(m);
     for (uint64_t n = reader_varint(r); n; n--) {
         uint64_t client = reader_le64(r);
         if (find(m, client)) reader_fail(r);

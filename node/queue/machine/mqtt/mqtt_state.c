@@ -16,6 +16,7 @@ struct mqtt_vhost *mqtt_vhost_find(struct queue_machine *m, struct slice name, u
     if (name.size) memcpy(space + sizeof id, name.data, name.size);
     struct slice key = slice_of(space, sizeof id + name.size);
     struct mqtt_vhost *v = map_str_get(&m->mqtt->vhosts, key);
+    if (v || creates) owners_charge_vhost(m, name);
     if (v || !creates) return v;
     v = mem_zalloc(sizeof *v);
     buf_set(&v->key, key);

@@ -228,6 +228,7 @@ static bool was_delivered(struct queue_machine *m, const struct queue *q, uint64
 void annotations_restore(struct queue_machine *m, struct reader *r)
 {
     for (size_t i = 0; i < m->queue_count; i++) {
+        owners_charge_queue(m, m->order[i]);
         for (uint64_t left = reader_varint(r); left && !r->failed; left--) {
             uint64_t place = reader_le64(r);
             if (!was_delivered(m, m->order[i], place)) reader_fail(r);

@@ -320,5 +320,9 @@ void queues_encode(struct queue_machine *m, struct checkpoint *c)
         if (machine_has(m, SINCE_LINKS)) link_port_encode(&p->link, b);
     }
     buf_put_varint(b, m->queue_count);
-    for (size_t i = 0; i < m->queue_count; i++) encode_queue(m, c, m->order[i]);
+    for (size_t i = 0; i < m->queue_count; i++) {
+        uint64_t before = m->queueing->sparse_page_bytes;
+        encode_queue(m, c, m->order[i]);
+        m->order[i]->sparse_page_bytes = m->queueing->sparse_page_bytes - before;
+    }
 }

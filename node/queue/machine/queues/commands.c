@@ -378,6 +378,7 @@ bool queues_apply(struct queue_machine *m, struct machine_port *port, const stru
         link_port_apply(m, port, command);
         return true;
     case COMMAND_CLIENT:
+        owners_charge_objects(m);
         buf_set(&port->client, command->payload);
         return true;
     case COMMAND_CLOSE:

@@ -77,6 +77,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     struct slice reason = code == REPLY_IN_USE ? slice_str(too_many_selectors) : (struct slice){0};
     port_table_reply(&port->base, command->number, code, NO_RESULT, reason, effects);
     if (code) return;
+    owners_charge_objects(m);
     struct consumer *c = mem_zalloc(sizeof *c);
     group_owner_init(&c->groups, c);
     c->port = port;
@@ -88,6 +89,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     c->timeout_ms = a.timeout_ms;
     c->oldest_ms = m->now_ms;
     c->tag = slice_of(mem_strndup((const char *)a.tag.data, a.tag.size), a.tag.size);
+    owners_charge_queue(m, q);
     if (selection) selection_start(m, selection, c);
     bool was_shared = !queue_has_single_active(q);
     consumer_join_port(port, c);

@@ -297,7 +297,10 @@ void machine_port_deliver(struct queue_machine *m, struct machine_port *port, st
         struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
         struct queue *q = c->queue;
         capacity_block(m, q, false);
-        if (q->ready) queue_deliver(m, q, effects);
+        if (q->ready) {
+            owners_charge_queue(m, q);
+            queue_deliver(m, q, effects);
+        }
         if (c->credit.draining) credit_continue_drain(c, effects);
         if (consumer_has_backlog(c)) port->may_have_backlog = true;
         else q->has_told_ports = false;

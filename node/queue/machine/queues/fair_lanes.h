@@ -35,7 +35,7 @@ struct fair_heap {
     size_t count, capacity;
 };
 
-__extension__ typedef unsigned __int128 fair_rank;
+__extension__ typedef unsigned __int128 fair_rank __attribute__((aligned(8))); /* See base/mem_owner.h. */
 
 /* The lanes that have ready messages and are not parked, as a heap. */
 struct fair_turns {

@@ -320,6 +320,7 @@ void groups_find_held(struct queue_machine *m, struct queue *only)
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
         if (!q->groups || (only && q != only)) continue;
+        owners_charge_queue(m, q);
         for (size_t d = 0; d < q->delayed_count; d++)
             groups_delayed(q, level_key(q->levels[q->delayed[d].level], q->delayed[d].number));
     }

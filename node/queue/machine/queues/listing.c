@@ -9,9 +9,6 @@ static void add_level(const struct level *l, struct queue_stat *s)
     s->memory += l->memory;
     s->memory_ready += l->memory_ready;
     s->memory_bytes += l->memory_bytes;
-    s->held_bytes += sizeof *l + l->memory_bytes + l->page_count * (sizeof(struct page) + sizeof(struct page *));
-    s->held_bytes -= l->slots_out * sizeof(struct slot); /* all slots are added below */
-    s->held_bytes -= l->slots_packed * (sizeof(struct slot) - PAGE_PACKED_SLOT_BYTES);
 }
 
 static void fill(const struct queue_machine *m, const struct queue *q, struct queue_stat *s)
@@ -30,10 +27,9 @@ static void fill(const struct queue_machine *m, const struct queue *q, struct qu
                              .publishes_paused = q->settings.publishes_paused,
                              .counts = q->counts,
                              .ledger = q->parts.ledger};
-    s->held_bytes = sizeof *q + (q->ready + q->unacked + q->delayed_count) * sizeof(struct slot);
     for (unsigned i = 0; i < q->level_count; i++)
         if (q->levels[i]) add_level(q->levels[i], s);
-    if (q->groups) s->held_bytes += groups_bytes(q);
+    s->held_bytes = sizeof *q + mem_owner_bytes(&q->parts.owner->memory) + s->memory_bytes;
     queue_stream_add_stat(q, s);
 }
 

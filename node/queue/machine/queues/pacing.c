@@ -234,6 +234,7 @@ void pacing_restore(struct queue_machine *m, struct reader *r)
     m->queueing->remnants_created = reader_varint(r);
     for (size_t i = 0; i < m->queue_count && !r->failed; i++) {
         struct queue *q = m->order[i];
+        owners_charge_queue(m, q);
         uint64_t postponed = reader_varint(r);
         if (postponed > (POSTPONED_ALL | FLAG_HELD)) reader_fail(r);
         q->postponed = postponed & POSTPONED_ALL;

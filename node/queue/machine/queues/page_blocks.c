@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/mem_owner.h"
 #include "base/u64.h"
 #include "node/queue/machine/queues/field_delta.h"
 
@@ -178,6 +179,7 @@ void page_pack(struct page *p)
     struct buf scratch = {0};
     struct slot slots[BLOCK_SLOTS];
     CHECK(!p->paged_out);
+    struct mem_owner *outside = mem_owner_switch(mem_owner_of(p)); /* A checkpoint has no current owner. */
     if (p->slots) split_into_blocks(p, &scratch);
     for (unsigned i = 0; p->blocks && i < block_count(p); i++) {
         if (!can_pack_more(p->blocks[i])) continue;
@@ -185,6 +187,7 @@ void page_pack(struct page *p)
         replace_block(p, i, block_encode(slots, &scratch));
     }
     buf_close(&scratch);
+    mem_owner_switch(outside);
 }
 
 void page_unpack(struct page *p)

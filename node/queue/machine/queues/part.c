@@ -97,6 +97,7 @@ bool queues_prepare(struct queue_machine *m)
     if (*left > m->queue_count) *left = m->queue_count;
     for (int64_t allowance = GROUPS_INDEX_STEP; *left; --*left) {
         struct queue *q = m->order[*left - 1];
+        owners_charge_queue(m, q);
         if (q->groups && !groups_index(m, q, &allowance)) return true;
     }
     return false;
@@ -143,6 +144,7 @@ static void restore_accounts(struct queue_machine *m, struct reader *r)
     CHECK(machine_has(m, SINCE_ACCOUNTING));
     for (size_t i = 0; i < m->queue_count && !r->failed; i++) {
         struct queue *q = m->order[i];
+        owners_charge_queue(m, q);
         q->topology_index = reader_varint(r);
         q->suspended = reader_u8(r);
         ledger_decode(&q->parts.ledger, r);

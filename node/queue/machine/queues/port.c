@@ -12,6 +12,7 @@ _Static_assert(offsetof(struct machine_port, base) == 0, "port_base_of() relies 
 
 struct port_base *machine_port_create(void *machine)
 {
+    owners_charge_objects(machine);
     struct machine_port *p = mem_zalloc(sizeof *p);
     p->queueing = ((struct queue_machine *)machine)->queueing;
     p->next_dseq = 1;

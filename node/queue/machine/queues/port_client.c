@@ -38,5 +38,6 @@ void port_clients_encode(const struct queue_machine *m, struct buf *b, struct fi
 
 void port_clients_restore(struct queue_machine *m, struct reader *r)
 {
+    owners_charge_objects(m);
     LIST_FOR(&m->ports.order, link) buf_set(client_at(link), reader_counted(r));
 }

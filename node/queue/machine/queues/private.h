@@ -114,6 +114,7 @@ struct queue {
     struct queue_hold hold;
     uint64_t orphaned;                /* unacknowledged messages of transactions without a client (transaction.h) */
     struct owed *owed;                /* NULL unless it owes dead letters without having an exchange (owed.h) */
+    uint64_t sparse_page_bytes;       /* its part of the sum in struct queues_state */
 };
 
 /* An unacknowledged delivery (unacked_chunks.h). */

@@ -10,7 +10,7 @@ struct queue *queue_find(struct queue_machine *m, uint64_t id)
 {
     if (m->last && m->last->id == id) return m->last;
     struct queue *q = map_u64_get(&m->queues, id);
-    if (q) m->last = q;
+    if (q) owners_charge_queue(m, q);
     return q;
 }
 
@@ -28,7 +28,9 @@ size_t queue_order_position(const struct queue_machine *m, uint64_t id)
 struct queue *queue_make(struct queue_machine *m, uint64_t id)
 {
     CHECK(!map_u64_get(&m->queues, id));
+    owners_charge_objects(m);
     struct queue *q = mem_zalloc(sizeof *q);
+    q->parts.owner = owners_of_queue(&m->owners, id);
     q->id = id;
     q->used_ms = m->now_ms;
     q->timeout_at_ms = UINT64_MAX;
@@ -40,6 +42,7 @@ struct queue *queue_make(struct queue_machine *m, uint64_t id)
     m->queue_count++;
     map_u64_set(&m->queues, id, q);
     if (!m->lowest_new_queue || id < m->lowest_new_queue) m->lowest_new_queue = id;
+    owners_charge_queue(m, q);
     return q;
 }
 
@@ -126,6 +129,7 @@ void queue_drop_as(struct queue_machine *m, struct queue *q, enum removal_reason
     if (m->last == q) m->last = NULL;
     inbox_close(&q->parts.inbox);
     queue_settings_free(&q->settings);
+    owners_forget(m, q->parts.owner);
     mem_free(q);
 }
 

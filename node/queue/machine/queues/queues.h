@@ -14,6 +14,7 @@ enum { EXPIRE_PAGES_MAX = 64 /* pages that one run of the timers searches for ex
 
 /* What the other parts attach to a queue. It is the queue's first member. */
 struct queue_parts {
+    struct state_owner *owner;
     struct ledger_counts ledger;
     struct inbox inbox;
     uint64_t pending;            /* messages that have left the queue, and that their targets have not accepted yet */
@@ -29,7 +30,7 @@ static inline struct queue_parts *queue_parts_of(const struct queue *q)
     return (struct queue_parts *)q;
 }
 
-/* Returns NULL if the group does not have the queue. */
+/* Returns NULL if the group does not have the queue. Otherwise the queue owns what is allocated next (core/owners.h). */
 struct queue *queue_find(struct queue_machine *m, uint64_t id);
 uint64_t queue_id_of(const struct queue *q);
 /* The result is borrowed until the queue is configured again. */

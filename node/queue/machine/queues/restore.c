@@ -47,6 +47,7 @@ static void restore_consumer(struct queue_machine *m, struct reader *r, struct m
     c->tag = slice_of(mem_strndup((const char *)tag.data, tag.size), tag.size);
     c->queue = queue_find(m, queue);
     if (!c->queue) c->queue = queue_make(m, queue); /* its own record follows */
+    owners_charge_objects(m);
     group_owner_init(&c->groups, c);
     list_init(&c->queue_link);
     consumer_join_port(p, c);

@@ -95,8 +95,10 @@ void selections_encode(const struct queue_machine *m, struct buf *b, struct fibe
 void selections_restore(struct queue_machine *m, struct reader *r)
 {
     if (!machine_has(m, SINCE_SELECTORS)) reader_fail(r);
-    for (size_t i = 0; i < m->queue_count && !r->failed; i++)
+    for (size_t i = 0; i < m->queue_count && !r->failed; i++) {
+        owners_charge_queue(m, m->order[i]);
         if (reader_u8(r)) restore_queue(m, m->order[i], r);
+    }
 }
 
 static const char *find_fault(const struct matches *matches, const struct level *l)

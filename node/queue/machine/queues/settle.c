@@ -15,9 +15,12 @@ enum { WINDOW_CAPACITY_MIN = 16 };
 
 void window_add(struct machine_port *port, uint64_t dseq, uint32_t size)
 {
-    if (dseq - port->window_from >= port->window_capacity)
+    if (dseq - port->window_from >= port->window_capacity) {
+        struct mem_owner *queue = mem_owner_switch_like(port);
         port->window_sizes = circular_grow(port->window_sizes, sizeof *port->window_sizes, &port->window_capacity,
                                            WINDOW_CAPACITY_MIN, port->window_from + 1, dseq);
+        mem_owner_switch(queue);
+    }
     port->window_sizes[dseq & (port->window_capacity - 1)] = size;
     port->window_bytes += size;
 }

@@ -1,10 +1,13 @@
 /* Measures the kinds of state that a replica can limit, and tells whose are limited (strict_limit.h). */
+#include "base/u64.h"
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/kafka/kafka.h"
 #include "node/queue/machine/queues/lookahead.h"
+#include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/strict_limit.h"
+#include "node/queue/machine/trace.h"
 
 enum { KIND_BITS = 3 }; /* the lowest of a key */
 _Static_assert(STATE_KINDS <= 1 << KIND_BITS, "a key has its kind");
@@ -68,6 +71,40 @@ void queue_machine_state_owners(const struct queue_machine *m, enum state_kind k
         if (bytes) each(arg, (struct slice){0}, m->order[i]->id, bytes);
     }
     if (kinds[kind].list_others) kinds[kind].list_others(m, each, arg);
+}
+
+/* --- Counting --- */
+
+/* The channel that holds a delivery is charged for its slot, and for a page that only deliveries keep. */
+static uint64_t without_deliveries(uint64_t bytes, uint64_t unacked, uint64_t retries, uint64_t sparse_page_bytes)
+{
+    if (!unacked && !retries) return bytes;
+    uint64_t slots = (unacked + retries) * sizeof(struct slot);
+    return bytes - u64_min(bytes, slots + (retries * 2 * sizeof(struct delayed)) + sparse_page_bytes);
+}
+
+uint64_t queue_machine_counted_bytes(const struct queue_machine *m)
+{
+    const struct queues_state *s = m->queueing;
+    return without_deliveries(mem_owner_bytes(m->owners.total), s->unacked, s->retries, s->sparse_page_bytes);
+}
+
+void queue_machine_counted_owners(const struct queue_machine *m, usage_cb *each, void *arg)
+{
+    LIST_FOR(&m->owners.all, link) {
+        const struct state_owner *o = LIST_ITEM(link, struct state_owner, link);
+        const struct queue *q = o->name_size ? NULL : map_u64_get(&m->queues, o->queue);
+        struct slice vhost = slice_of(o->name, o->name_size);
+        uint64_t bytes = mem_owner_bytes(&o->memory), id = q && q->owed ? q->owed->source : o->queue;
+        if (q) bytes = without_deliveries(bytes, q->unacked, q->delayed_count, q->sparse_page_bytes);
+        if (bytes && !vhost.size && (!q || id != o->queue)) { /* A deleted queue has left dead letters, or a trace. */
+            const struct queue_settings *route = queue_machine_dead_letter_settings(m, id, &(bool){false});
+            const struct trace *trace = queue_machine_trace(m, id);
+            if (route || trace) vhost = route ? route->origin.vhost : trace->settings.trace.vhost;
+        }
+        if (bytes) each(arg, vhost, id, bytes);
+    }
+    each(arg, (struct slice){0}, 0, mem_owner_bytes(m->owners.nobody));
 }
 
 /* --- Requests --- */
@@ -156,6 +193,7 @@ void state_limits_encode(const struct queue_machine *m, struct buf *b, struct fi
 
 void state_limits_restore(struct queue_machine *m, struct reader *r)
 {
+    owners_charge_objects(m);
     LIST_FOR(&m->ports.order, link)
         buf_set(&LIST_ITEM(link, struct machine_port, base.link)->limited_owners, reader_counted(r));
     state_limit_derive(m);

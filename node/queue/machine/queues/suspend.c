@@ -28,8 +28,10 @@ static void resume(struct queue_machine *m, struct queue *q, struct effects *eff
 void queues_resume(struct queue_machine *m, struct effects *effects)
 {
     CHECK(machine_has(m, SINCE_SUSPENSION));
-    for (size_t i = 0; i < m->queue_count; i++)
+    for (size_t i = 0; i < m->queue_count; i++) {
+        owners_charge_queue(m, m->order[i]);
         if (m->order[i]->suspended && !m->order[i]->is_frozen) resume(m, m->order[i], effects);
+    }
 }
 
 void queues_rewind(struct queue_machine *m)

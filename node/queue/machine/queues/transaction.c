@@ -139,6 +139,7 @@ static void apply_of_port(struct queue_machine *m, struct machine_port *port, co
     port->base.is_holding = c->op == TRANSACTION_OP_HOLD && !is_prepared;
     switch (c->op) {
     case TRANSACTION_OP_HOLD:
+        owners_charge_objects(m);
         if (!port->transaction) port->transaction = mem_zalloc(sizeof *port->transaction);
         return;
     case TRANSACTION_OP_PREPARE:

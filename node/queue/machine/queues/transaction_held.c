@@ -113,6 +113,7 @@ bool transaction_hold(struct queue_machine *m, struct machine_port *port, const 
     if (type != COMMAND_ENQUEUE && type != COMMAND_SETTLE && type != COMMAND_MODIFY && type != COMMAND_STORE_OFFSET)
         return false;
     CHECK(!t->id);
+    owners_charge_objects(m);
     if (type == COMMAND_ENQUEUE) hold_message(m, t, command->payload, chunk.blob);
     else append(t, type, add_head(t, command->payload));
     return true;

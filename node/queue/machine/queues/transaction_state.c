@@ -56,6 +56,7 @@ void transactions_digest(const struct queue_machine *m, struct buf *b, struct fi
 
 static void restore_transaction(struct queue_machine *m, struct machine_port *port, struct reader *r)
 {
+    owners_charge_objects(m);
     struct port_transaction *t = port->transaction = mem_zalloc(sizeof *t);
     uint64_t id = reader_le64(r);
     t->coordinator = reader_le32(r);

@@ -18,9 +18,11 @@ struct unacked_item *unacked_add(struct machine_port *port, uint64_t dseq)
 {
     struct unacked_chunk *chunk = chunk_of(port, dseq);
     if (!chunk) {
+        struct mem_owner *queue = mem_owner_switch_like(port);
         chunk = chunk_create(UNACKED_CHUNK);
         if (!port->chunks.count) port->oldest_chunk = dseq / UNACKED_CHUNK;
         map_u64_set(&port->chunks, dseq / UNACKED_CHUNK, chunk);
+        mem_owner_switch(queue);
     }
     CHECK(!chunk->omitted);
     chunk->live++;
@@ -99,7 +101,9 @@ void unacked_chunk_trim(struct machine_port *port, uint64_t id)
         mem_free(map_u64_remove(&port->chunks, id));
         unacked_chunk_seek(port, &port->oldest_chunk, UINT64_MAX);
     } else if (chunk->live <= chunk->capacity / SPARSE_PART && id < port->next_dseq / UNACKED_CHUNK) {
+        struct mem_owner *queue = mem_owner_switch_like(port);
         map_u64_set(&port->chunks, id, copy_live_items(chunk));
+        mem_owner_switch(queue);
         mem_free(chunk);
     }
 }

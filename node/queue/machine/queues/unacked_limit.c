@@ -52,6 +52,7 @@ void unacked_limit_derive(struct queue_machine *m)
 
 void unacked_limit_request(struct queue_machine *m, struct machine_port *port, uint32_t limit, struct slice owners)
 {
+    owners_charge_objects(m);
     port->requested_limit = limit;
     buf_set(&port->limited_owners, owners);
     unacked_limit_derive(m);

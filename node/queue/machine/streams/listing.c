@@ -31,8 +31,6 @@ void queue_stream_add_stat(const struct queue *q, struct queue_stat *s)
     s->log_messages = segment_list_length(&stream_of(q)->segments);
     s->log_bytes = stream_of(q)->segments.bytes;
     s->log_runs = stream_of(q)->segments.count;
-    s->held_bytes += sizeof *stream_of(q) + stream_of(q)->segments.capacity * sizeof *stream_of(q)->segments.runs;
-    if (stream_of(q)->compaction) s->held_bytes += sizeof *stream_of(q)->compaction;
     if (!queue_current_settings(q)->is_log) return;
     s->ready = s->log_messages;
     s->ready_bytes = s->log_bytes;

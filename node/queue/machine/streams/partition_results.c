@@ -23,6 +23,7 @@ static struct kept_result *result_at(const struct results *results, size_t posit
 
 static struct results *keep(struct queue_machine *m, uint64_t port, struct kept_result kept)
 {
+    struct mem_owner *previous = mem_owner_switch(m->owners.objects); /* They belong to the port. */
     struct results *results = map_u64_get(&m->streams->results, port);
     if (!results) {
         results = mem_zalloc(sizeof *results);
@@ -33,6 +34,7 @@ static struct results *keep(struct queue_machine *m, uint64_t port, struct kept_
         results->ring = circular_grow(results->ring, sizeof *results->ring, &results->capacity, RESULTS_CAPACITY_MIN,
                                       results->first, results->next);
     *result_at(results, results->next++) = kept;
+    mem_owner_switch(previous);
     return results;
 }
 

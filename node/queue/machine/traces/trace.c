@@ -35,6 +35,7 @@ static void set_state(struct traces *all, struct trace *t, enum trace_state stat
 
 struct trace *trace_create(struct queue_machine *m, uint64_t queue, enum trace_state state)
 {
+    owners_charge_queue_id(m, queue);
     struct trace *t = mem_zalloc(sizeof *t);
     CHECK(!queue_machine_trace(m, queue));
     t->queue = queue;

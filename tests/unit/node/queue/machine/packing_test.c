@@ -80,7 +80,7 @@ static void hundreds_of_short_backlogs_are_packed(void **state)
     uint64_t packed_bytes = stat_of(b, SHORT_QUEUES).held_bytes;
     put_message(begin(b, 0), &(uint64_t){SHORT_QUEUES}, 1, (struct message){"new"});
     end(b, 0);
-    assert_in_range(stat_of(b, SHORT_QUEUES).held_bytes, packed_bytes, packed_bytes + (3 * sizeof(struct slot)));
+    assert_in_range(stat_of(b, SHORT_QUEUES).held_bytes, packed_bytes, packed_bytes + (5 * sizeof(struct slot)));
     expect_all(b, COUNT);
 }
 
