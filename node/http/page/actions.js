@@ -52,13 +52,12 @@ export const SINGLE_CLICK = {
 };
 
 /** Returns a button that runs `action` once per click or double click, and shows the error that it throws. */
-export function button(word, action, danger, question) {
+export function button(word, action, danger) {
     const element = h("button", {type: "button", className: danger ? "danger" : "", ...SINGLE_CLICK}, word);
     element.addEventListener("click", async event => {
         if (event.defaultPrevented) return;
         element.disabled = true;
         try {
-            if (question && !confirm(question)) return;
             await action();
         } catch (error) {
             if (!(error instanceof Declined)) alert(error.message);

@@ -1,4 +1,5 @@
 // Calls of the HTTP API. The credentials live in this tab only, and go into the Authorization header, never into a cookie.
+import {errorSentences} from "./errors.js";
 import {formatJson, parseJson} from "./json.js";
 import {accessToken, forgetToken, hasToken} from "./sign_on.js";
 
@@ -61,7 +62,7 @@ export async function call(method, path, body, headers = {}, parse = parseJson, 
         value = text;
     }
     if (response.ok) return value;
-    if (value?.reason) throw new Refused(response.status, `${value.reason}`);
+    if (value?.reason) throw new Refused(response.status, errorSentences(value.reason));
     const status = `${response.status} ${response.statusText}`.trim();
     throw new Refused(response.status, response.status > 501 ? `The proxy in front of the cluster reaches no node (${status}).` : status);
 }

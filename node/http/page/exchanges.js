@@ -7,6 +7,7 @@ import {table} from "./table.js";
 import {form} from "./forms.js";
 import {readArguments, readSettings} from "./values.js";
 import {paged} from "./paging.js";
+import {publishForm} from "./publish.js";
 import {defaultVhost, listPath} from "./vhost.js";
 
 const TYPES = [
@@ -217,33 +218,4 @@ export async function exchange([vhost, name], context) {
             ? ""
             : h("p", {}, button("Delete this exchange", () => deleteExchange(x, place), true)),
     ];
-}
-
-export function publishForm(vhost, exchangeName, key) {
-    return form(
-        "Publish message",
-        [
-            {name: "key", label: "Routing key", value: key},
-            {name: "persistent", label: "Persistent", type: "check", value: true},
-            {name: "headers", label: "Headers", type: "lines", hint: "name=value"},
-            {name: "properties", label: "Properties", type: "lines", hint: "content_type=text/plain"},
-            {name: "payload", label: "Payload", type: "lines"},
-        ],
-        "Publish message",
-        async v => {
-            const properties = {
-                ...readArguments(v.properties),
-                delivery_mode: v.persistent ? 2 : 1,
-                headers: readArguments(v.headers),
-            };
-            const answer = await call("POST", `${path("exchanges", vhost, exchangeName || "amq.default")}/publish`, {
-                properties,
-                routing_key: v.key,
-                payload: v.payload,
-                payload_encoding: "string",
-            });
-            if (!answer.routed) throw new Error("Message published, but not routed to any queue.");
-            return "Message published.";
-        },
-    );
 }

@@ -1,14 +1,16 @@
 // A message that a search has found: its state, and the actions on it.
 import {checkPermissions} from "./access.js";
-import {call, path} from "./api.js";
-import {button} from "./actions.js";
+import {call, get, path} from "./api.js";
+import {ask, button} from "./actions.js";
 import {bytes, count, h, plain, put, when} from "./dom.js";
 import {exchangeLink, queueLink} from "./exchanges.js";
-import {inspect, messageView} from "./message.js";
+import {inspect, messageView, saveBody} from "./message.js";
+import {bodyBytes} from "./payload.js";
 import {runSteps} from "./progress.js";
 
 const DOWNLOAD_CHUNK_BYTES = 4 * 1024 * 1024; // The API returns at most so much of a body at once.
-const DOWNLOAD_URL_LIFETIME_MS = 60000;
+const ARRIVAL_POLLS = 5;
+const ARRIVAL_POLL_MS = 200;
 const PREVIEW_CHARACTERS = 200;
 const FAILURES = {
     gone: "The queue no longer has this message.",
@@ -80,25 +82,51 @@ function actions(message, scope, offers, state) {
     async function act(action, to) {
         const {results: [outcome]} = await call("POST", path("queues", scope.vhost, message.queue, "messages"), {action, to, ids: [message.id]});
         if (outcome.result !== "done") return say("bad", FAILURES[outcome.result] ?? outcome.result);
-        state.textContent = action === "delete" ? "deleted" : "moved";
-        say("good", action === "delete" ? "Message deleted." : ["Message moved to ", queueLink(scope.vhost, outcome.to), "."]);
         tools.remove();
+        if (action === "delete") {
+            state.textContent = "deleted";
+            say("good", "Message deleted.");
+        } else if (await isForwarding(scope.vhost, message.queue)) {
+            state.textContent = "forwarding";
+            say("warn", "The message has left this queue, but may still wait for ", queueLink(scope.vhost, outcome.to), ". It arrives once that queue accepts it.");
+        } else {
+            state.textContent = "moved";
+            say("good", "Message moved to ", queueLink(scope.vhost, outcome.to), ".");
+        }
         scope.onChange?.();
         document.dispatchEvent(new Event("changed"));
     }
     function move() {
-        const to = prompt("Move this message to which queue?")?.trim();
+        const to = prompt(`Move this message from queue ${message.queue} in virtual host ${scope.vhost} to which queue?`)?.trim();
         return to && act("move", to);
     }
     const origin = originOf(message);
+    function sendBack() {
+        ask(`Move this message from queue ${message.queue} back to queue ${origin}`, scope.vhost);
+        return act("return");
+    }
+    function remove() {
+        ask(`Delete this message permanently from queue ${message.queue}`, scope.vhost, "It will not be dead-lettered. A copy that is kept for replay remains.");
+        return act("delete");
+    }
     put(
         tools,
-        offers.sendBack && button(`Send back to ${origin}`, () => act("return"), false, `Move this message back to queue ${origin}?`),
+        offers.sendBack && button(`Send back to ${origin}`, sendBack),
         offers.move && button("Move", move),
         button("Download body", () => download(message, scope, status)),
-        offers.remove && button("Delete message", () => act("delete"), true, "Delete this message permanently? It will not be dead-lettered. A copy that is kept for replay remains."),
+        offers.remove && button("Delete message", remove, true),
     );
     return h("div", {}, tools, status);
+}
+
+/** Returns true if messages that have left the queue still wait for their destinations after a moment. */
+async function isForwarding(vhost, queue) {
+    for (let polls = 0; polls < ARRIVAL_POLLS; polls++) {
+        const {messages_dlx: waiting} = await get(`${path("queues", vhost, queue)}?columns=messages_dlx`).catch(() => ({}));
+        if (waiting === 0) return false;
+        await new Promise(resolve => setTimeout(resolve, ARRIVAL_POLL_MS));
+    }
+    return true;
 }
 
 /** Saves the whole body, or nothing if the message disappears meanwhile. */
@@ -111,14 +139,11 @@ async function download(message, scope, status) {
         if (!part && next === null) throw new Error("The body cannot be downloaded, because the message is no longer available.");
         request.cursor = part ? undefined : next;
         if (part) {
-            chunks.push(Uint8Array.from(atob(part.payload), character => character.charCodeAt(0)));
+            chunks.push(bodyBytes(part));
             request.payload_offset += chunks.at(-1).length;
         }
         const done = request.payload_offset;
         return {isLast: done >= total, done, total, text: `${count(done)} of ${count(total)} bytes`};
     }
-    if (!(await runSteps(status, step))) return;
-    const href = URL.createObjectURL(new Blob(chunks, {type: "application/octet-stream"}));
-    h("a", {href, download: `message-${plain(message.properties?.message_id ?? message.id).replace(/[^\w-]/g, "_")}.bin`}).click();
-    setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_URL_LIFETIME_MS);
+    if (await runSteps(status, step)) saveBody(message, chunks);
 }

@@ -6,6 +6,7 @@ import {addForm, rowButtons} from "./editor.js";
 import {vhostNames} from "./exchanges.js";
 import {withWarning} from "./forms.js";
 import {explicitUri, shovelKind, upstreamKind} from "./link_kinds.js";
+import {plainError} from "./errors.js";
 import {table} from "./table.js";
 import {inVhost} from "./vhost.js";
 
@@ -25,7 +26,7 @@ const word = value =>
 const notes = link => [
     link.blocked_status && link.blocked_status !== "running" ? h("div", {className: "quiet"}, link.blocked_status) : "",
     link.undeliverable
-        ? h("div", {className: "warn"}, `${count(link.undeliverable)} undeliverable; latest reason: ${link.undeliverable_reason}`)
+        ? h("div", {className: "warn"}, `${count(link.undeliverable)} undeliverable; latest reason: ${plainError(link.undeliverable_reason)}`)
         : "",
     link.parked ? h("div", {className: "quiet"}, `${count(link.parked)} parked at the source since the link started`) : "",
 ];
@@ -50,7 +51,7 @@ const SHOVELS = context => [
         cell: s => [
             word(s.state),
             ...notes(s),
-            s.reason ? h("div", {className: "bad"}, s.reason) : "",
+            s.reason ? h("div", {className: "bad"}, plainError(s.reason)) : "",
         ],
     },
     ...LAG,
@@ -82,7 +83,7 @@ const SHOVELS = context => [
 
 const LINKS = context => [
     {title: "Upstream", name: true, cell: l => l.upstream},
-    {title: "State", wide: true, cell: l => [word(l.status), ...notes(l), l.error ? h("div", {className: "bad"}, l.error) : ""]},
+    {title: "State", wide: true, cell: l => [word(l.status), ...notes(l), l.error ? h("div", {className: "bad"}, plainError(l.error)) : ""]},
     ...LAG,
     {title: "Exchange / queue", name: true, cell: l => (l.queue ? `queue ${l.queue}` : `exchange ${l.exchange}`)},
     {title: "URI", name: true, cell: l => l.uri},
@@ -98,7 +99,7 @@ const LINKS = context => [
 
 const MISSING = [
     {title: "Defined by", name: true, cell: l => `${l.kind} ${l.name}`},
-    {title: "State", wide: true, cell: l => [word(l.status), h("div", {className: "bad"}, l.reason)]},
+    {title: "State", wide: true, cell: l => [word(l.status), h("div", {className: "bad"}, plainError(l.reason ?? ""))]},
     {title: "Upstream", name: true, cell: l => l.upstream},
     {title: "Virtual host", cell: l => l.vhost},
 ];

@@ -1,9 +1,12 @@
 // Log queues (streams): what they keep, who reads them and how far behind, and reading from an offset.
+import {ask} from "./actions.js";
 import {call, path, tryGet} from "./api.js";
 import {bytes, card, count, duration, h, plain} from "./dom.js";
 import {table} from "./table.js";
 import {form, withWarning} from "./forms.js";
 import {getMessages, messageView} from "./message.js";
+import {readPosition} from "./replay.js";
+import {readInteger} from "./values.js";
 
 export const isLog = q => q.type === "stream";
 
@@ -74,7 +77,9 @@ function resetForm(q, names) {
         {name: "offset", label: "New stored offset", type: "number", required: true},
     ];
     async function reset({reference, offset}) {
-        await call("PUT", path("stream", q.vhost, q.name, "tracking", "offsets", reference), {offset: Number(offset)});
+        const effect = `The consumer ${reference} then skips or repeats the messages between its old offset and the new one.`;
+        ask(`Set the stored offset of ${reference} to ${offset} for stream ${q.name}`, q.vhost, effect);
+        await call("PUT", path("stream", q.vhost, q.name, "tracking", "offsets", reference), {offset: readInteger(offset, "The offset")});
         return `The stored offset of ${reference} is now ${offset}.`;
     }
     return withWarning(
@@ -87,14 +92,14 @@ export function readForm(place) {
     return form(
         "Get messages",
         [
-            {name: "offset", label: "Start offset", value: "first", hint: "first, last, an offset, 2h, or 2026-08-31T12:00:00Z"},
+            {name: "offset", label: "Start offset", value: "first", hint: "first, last, an offset, 2h, or 2026-08-31 12:00:00"},
             {name: "count", label: "Messages", type: "number", value: 10},
         ],
         "Get messages",
         async v => {
             const messages = await getMessages(place, {
                 count: Number(v.count),
-                offset: /^\d+$/.test(v.offset) ? Number(v.offset) : v.offset,
+                offset: readPosition(v.offset),
                 ackmode: "ack_requeue_true",
                 encoding: "auto",
             });

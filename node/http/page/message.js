@@ -2,6 +2,7 @@
 import {call} from "./api.js";
 import {bytes, count, facts, h, plain, when} from "./dom.js";
 import {table} from "./table.js";
+import {saveFile} from "./download.js";
 import {formatPayload} from "./payload.js";
 
 const PAYLOAD_BYTES_MAX = 50000;
@@ -11,12 +12,16 @@ const DELIVERY_MODES = {1: "transient", 2: "persistent"};
 const exchangeName = name => (name === "" ? "(AMQP default)" : plain(name));
 const dateOf = seconds => (Number.isInteger(seconds) && seconds > 0 && seconds < TIMESTAMP_MAX_S ? when(seconds * 1000) : "");
 
-/** Gets messages from the queue with the API path `place`. */
+/** Gets the beginnings of messages from the queue with the API path `place`. The request must not remove them. */
 export const getMessages = (place, request) =>
     call("POST", `${place}/get`, {...request, truncate: PAYLOAD_BYTES_MAX});
 
 /** Sends one request to a route that browses, searches or traces. */
 export const inspect = (route, request) => call("POST", route, request);
+
+/** Saves `chunks` as the body of this message. */
+export const saveBody = (message, chunks) =>
+    saveFile(`message-${plain(message.properties?.message_id ?? message.id ?? "body").replace(/[^\w-]/g, "_")}.bin`, chunks);
 
 /** Returns the element for one message of the API. `stateFacts` are further rows for its first table. */
 export function messageView(message, stateFacts = {}) {
@@ -76,6 +81,6 @@ function body(message) {
         h("h3", {}, message.payload_bytes ? `Body: ${format}, ${bytes(message.payload_bytes)}` : "The body is empty."),
         size < message.payload_bytes && h("p", {className: "warn"}, `Only the first ${count(size)} bytes are shown.`),
         size > 0 && h("pre", {className: format === "binary" ? "" : "wraps", tabIndex: 0}, text),
-        size > 0 && original && h("details", {}, h("summary", {}, original), h("pre", {className: "wraps"}, message.payload)),
+        size > 0 && original && message.payload.length < 2 * size && h("details", {}, h("summary", {}, original), h("pre", {className: "wraps"}, message.payload)),
     ];
 }

@@ -1,12 +1,12 @@
 // The cluster at a glance: what waits and flows, what happened, who is to blame, how the nodes are. Definitions at the end, as
 // RabbitMQ's users expect.
-import {call, get, tryGet} from "./api.js";
+import {tryGet} from "./api.js";
 import {archivePanel, archiveStatus} from "./archive.js";
 import {connectionsToBlame, queuesToBlame} from "./blame.js";
 import {timeChart} from "./chart.js";
 import {bytes, card, count, duration, h, rate} from "./dom.js";
 import {table} from "./table.js";
-import {form} from "./forms.js";
+import {exportForm, importForm} from "./definitions.js";
 import {events, gapOf, happenings, history, perSecond, rangePicker, steadied, sum} from "./history.js";
 import {integrityCell} from "./integrity.js";
 import {lagPanel} from "./kafka.js";
@@ -153,21 +153,6 @@ function churn(o) {
     );
 }
 
-async function save() {
-    const text = JSON.stringify(await get("definitions"), null, 2);
-    const link = h("a", {
-        href: URL.createObjectURL(new Blob([text], {type: "application/json"})),
-        download: `warren_definitions_${new Date().toISOString().slice(0, 10)}.json`,
-    });
-    link.click();
-    return "Definitions exported. The file is in your browser's downloads.";
-}
-
-async function load(values) {
-    await call("POST", "definitions", JSON.parse(values.text));
-    return "Definitions imported.";
-}
-
 export async function overview(parts, context) {
     const past = history(CLUSTER_COLUMNS, context);
     const [{span, nodes: samples}, nodes, queues, connections, site, archive] = await Promise.all([
@@ -204,7 +189,7 @@ export async function overview(parts, context) {
         removals(context.overview.ledger),
         churn(context.overview),
         ports(context.overview),
-        context.may.administer && form("Export definitions", [], "Download definitions", save),
-        context.may.changeSettings && form("Import definitions", [{name: "text", label: "Definitions (JSON)", type: "lines", required: true}], "Import", load),
+        context.may.administer && exportForm(),
+        context.may.changeSettings && importForm(),
     ];
 }

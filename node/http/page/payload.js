@@ -1,15 +1,23 @@
 // Formats a message body as indented JSON, text or a hex dump.
 
 const HEX_ROW_BYTES = 16;
+const SHOWN_BYTES_MAX = 1024 * 1024; // More would freeze the browser.
 const JSON_DEPTH_MAX = 64; // Deeper JSON is shown as it is, because its indentation would grow quadratically.
-const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
+const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
 const CONTROL_CHARACTER = /[^\P{Cc}\t\n\r]/u;
 
-/** Returns {format, text, size, data} for a message of the API. `size` is below `payload_bytes` if the API cut the body. */
-export function formatPayload({payload, payload_encoding: encoding, payload_bytes: fullSize}) {
-    const data = encoding === "base64" ? Uint8Array.from(atob(payload), c => c.charCodeAt(0)) : new TextEncoder().encode(payload);
+/** Returns the bytes of the body that a message of the API has. */
+export function bodyBytes({payload, payload_encoding: encoding}) {
+    if (encoding !== "base64") return new TextEncoder().encode(payload);
+    const characters = atob(payload);
+    return new Uint8Array(characters.length).map((zero, at) => characters.charCodeAt(at));
+}
+
+/** Returns {format, text, size, data} for a message of the API. `size` is below `payload_bytes` if the body was cut. */
+export function formatPayload(message) {
+    const data = bodyBytes(message).subarray(0, SHOWN_BYTES_MAX);
     const size = data.length;
-    const text = decodeText(data, size < fullSize);
+    const text = decodeText(data, size < message.payload_bytes);
     if (text === null) return {format: "binary", text: hexDump(data), size, data};
     const json = indentJson(text);
     return {format: json === null ? "text" : "JSON", text: json ?? text, size, data};
@@ -34,7 +42,7 @@ function isJsonDocument(text) {
 }
 
 /** Changes only white space. Printing the parsed value would round numbers, reorder keys and drop repeated keys. */
-function indentJson(text) {
+export function indentJson(text) {
     if (!isJsonDocument(text)) return null;
     let depth = 0;
     let result = "";

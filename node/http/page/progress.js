@@ -29,13 +29,17 @@ export async function runSteps(place, step) {
  * continue, so a step that has failed must be safe to repeat. `onComplete` is called after the last step.
  */
 export async function runResumable(place, step, summary, onComplete = () => {}) {
-    let isComplete = false;
+    let [isComplete, hasBegun] = [false, false];
     let interruption = h("span", {className: "warn"}, "Stopped.");
     try {
-        isComplete = await runSteps(place, step);
+        isComplete = await runSteps(place, async () => {
+            const result = await step();
+            hasBegun = true;
+            return result;
+        });
     } catch (error) {
         interruption = h("span", {className: "bad"}, error.message);
-        if (error.status >= 400 && error.status < 500) return put(place, h("p", {role: "alert"}, interruption));
+        if (error.status >= 400 && error.status < 500) return put(place, h("p", {role: "alert"}, interruption, hasBegun && [" ", summary(false)]));
     }
     const resume = button("Continue", () => runResumable(place, step, summary, onComplete));
     put(place, h("div", {className: "tools", role: "status"}, !isComplete && interruption, summary(isComplete), !isComplete && resume));

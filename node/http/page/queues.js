@@ -4,17 +4,19 @@ import {call, path, tryGet} from "./api.js";
 import {ask, button, queueEffects} from "./actions.js";
 import {bytes, card, count, facts, h, plain, rate, when} from "./dom.js";
 import {table} from "./table.js";
-import {form, withWarning} from "./forms.js";
+import {form} from "./forms.js";
 import {readArguments, readSettings} from "./values.js";
-import {bindingTable, features, publishForm, queueLink, vhostNames} from "./exchanges.js";
+import {bindingTable, features, queueLink, vhostNames} from "./exchanges.js";
 import {fairKeys} from "./fair.js";
+import {getForm} from "./get.js";
 import {timeChart} from "./chart.js";
 import {events, perSecond, rangePicker, withHistory} from "./history.js";
 import {discardedCard, removals} from "./ledger.js";
 import {behind, isLog, logCards, logReaders, readForm} from "./log.js";
-import {getMessages, messageView} from "./message.js";
+import {moveForm, purgeButton, unparkForm} from "./move.js";
 import {nodeLink} from "./node.js";
 import {paged} from "./paging.js";
+import {publishForm} from "./publish.js";
 import {canReplay, replayForm} from "./replay.js";
 import {browseSection} from "./search.js";
 import {defaultVhost} from "./vhost.js";
@@ -33,7 +35,8 @@ function state(q) {
     if (!q.leader && members) return h("span", {className: "bad"}, "no leader");
     if (members && online < members) return h("span", {className: "warn"}, `${online} of ${members} replicas online`);
     if (q.paused) return h("span", {className: "warn"}, PAUSED[q.paused]);
-    const limits = [LIMITED[q.limited_by], q.vhost_storage_quota?.reached && "publishers blocked by the storage quota"].filter(Boolean);
+    const waiting = q.messages_dlx > 0 && `${count(q.messages_dlx)} waiting for another queue`;
+    const limits = [waiting, LIMITED[q.limited_by], q.vhost_storage_quota?.reached && "publishers blocked by the storage quota"].filter(Boolean);
     if (limits.length) return h("span", {className: "warn"}, limits.join("; "));
     return h("span", {className: "good"}, q.state ?? "running");
 }
@@ -193,84 +196,7 @@ function consumers(q) {
     ];
 }
 
-function getForm(vhost, name) {
-    const MODES = [
-        ["ack_requeue_true", "Nack and requeue"],
-        ["ack_requeue_false", "Automatic ack (removes the messages)"],
-        ["reject_requeue_true", "Reject and requeue"],
-        ["reject_requeue_false", "Reject without requeue (dead-letters or drops the messages)"],
-    ];
-    return withWarning(
-        "This changes the queue. Even a requeued message counts as delivered, so a delivery limit can dead-letter or drop it. To only look, use Browse above.",
-        form(
-            "Get messages",
-            [
-                {name: "ackmode", label: "Ack mode", options: MODES, value: "ack_requeue_true"},
-                {
-                    name: "encoding",
-                    label: "Encoding",
-                    options: [
-                        ["auto", "Auto string / base64"],
-                        ["base64", "base64"],
-                    ],
-                },
-                {name: "count", label: "Messages", type: "number", value: 1},
-            ],
-            "Get messages",
-            async v => {
-                const messages = await getMessages(path("queues", vhost, name), {
-                    count: Number(v.count),
-                    ackmode: v.ackmode,
-                    encoding: v.encoding,
-                });
-                return messages.length ? h("div", {}, messages.map(message => messageView(message))) : "The queue is empty.";
-            },
-        ),
-    );
-}
-
-function moveForm(place) {
-    return form(
-        "Move messages to another queue",
-        [
-            {name: "to", label: "Destination queue", required: true},
-            {name: "headers", label: "Only messages with these headers", type: "lines", hint: 'number=4711\ntext="4711"'},
-        ],
-        "Move messages",
-        async v => {
-            const asked = {action: "move", to: v.to, headers: readArguments(v.headers)};
-            let moved = 0,
-                answer;
-            do {
-                answer = await call("POST", `${place}/actions`, asked);
-                moved += answer.moved;
-                asked.from = answer.next;
-            } while (answer.next !== null);
-            return `Messages moved: ${moved}.`;
-        },
-    );
-}
-
 const isParking = q => /^amq\.dlq(\.|-exchange\.|-other$)/.test(q.name);
-
-function unparking(q, place, context) {
-    return button(
-        "Send parked messages on",
-        async () => {
-            const asked = {action: "unpark"};
-            let left = 0;
-            do {
-                const answer = await call("POST", `${place}/actions`, asked);
-                left += answer.without_destination;
-                asked.from = answer.next;
-            } while (asked.from !== null);
-            context.redraw();
-            if (left) throw new Error(`Messages that still have no destination, and stay parked: ${left}.`);
-        },
-        false,
-        `Send all messages in queue ${q.name} on to their destinations? That includes half messages whose transactions were never decided.`,
-    );
-}
 
 function pausing(q, what, effect, place, context) {
     const paused = q.paused === what || q.paused === "both",
@@ -320,6 +246,8 @@ export async function queue([vhost, name], context) {
                       card("ready", count(ifKnown(q, q.messages_ready))),
                       card("unacked", count(ifKnown(q, q.messages_unacknowledged))),
                       card("total", count(ifKnown(q, q.messages))),
+                      q.messages_delayed > 0 && card("waiting for a retry", count(q.messages_delayed)),
+                      q.messages_dlx > 0 && card("waiting for another queue", count(q.messages_dlx), "moved or dead-lettered"),
                       card("size", bytes(ifKnown(q, q.message_bytes))),
                       card("consumers", count(ifKnown(q, q.consumers))),
                   ],
@@ -374,12 +302,12 @@ export async function queue([vhost, name], context) {
         ),
         offers.publish && q.paused !== "publishes" && q.paused !== "both" && publishForm(vhost, "", name),
         offers.read && (isLog(q) ? readForm(place) : getForm(vhost, name)),
-        offers.move && !isLog(q) && moveForm(place),
-        offers.move && canReplay(q) && replayForm(place),
+        offers.move && !isLog(q) && moveForm(q),
+        offers.move && canReplay(q) && replayForm(q),
+        offers.unpark && unparkForm(q),
         h(
             "p",
             {className: "tools"},
-            offers.unpark && unparking(q, place, context),
             offers.pause && !isLog(q) && pausing(q, "deliveries", "Consumers receive no messages until you resume deliveries.", place, context),
             offers.pause && pausing(
                 q,
@@ -388,16 +316,7 @@ export async function queue([vhost, name], context) {
                 place,
                 context,
             ),
-            offers.read && !isLog(q) &&
-                button(
-                    "Purge messages",
-                    async () => {
-                        await call("DELETE", `${place}/contents`);
-                        context.redraw();
-                    },
-                    true,
-                    `Delete all ready messages in queue ${name}?`,
-                ),
+            offers.read && !isLog(q) && purgeButton(q, context),
             offers.remove && button(
                 "Delete this queue",
                 async () => {

@@ -12,7 +12,9 @@ def main() -> None:
         tour.browser.get(tour.base + "/")
         tour.log_in("guest")
         tour.go("queue/%2F/amq.dlq-exchange.later", "Queue amq.dlq-exchange.later")
-        tour.press("Send parked messages on")
+        tour.fold_out("Send parked messages on")
+        tour.press("Send messages on")
+        tour.shows("Messages moved: 3.")
         tour.shows("3 accepted = 0 stored + 3 removed")
     except BaseException:
         print(tour.text(), file=sys.stderr)

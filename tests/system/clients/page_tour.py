@@ -167,7 +167,8 @@ class Tour:
                 field.clear()
             field.send_keys(value)
         self.on(f"the button of {title}", lambda: form.find_element(By.CSS_SELECTOR, ".send button"), self.click)
-        return self.until(f"an answer to {title}", lambda: not self.agree() and form.find_element(By.CSS_SELECTOR, ".said").text)
+        answer = ".said, .transfer [role=status]"
+        return self.until(f"an answer to {title}", lambda: not self.agree() and form.find_element(By.CSS_SELECTOR, answer).text)
 
     def hold(self, word):
         """Puts the mouse on a button and holds it there. True when it is held: the page may have been drawn anew while the mouse
