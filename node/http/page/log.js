@@ -99,7 +99,7 @@ export function readForm(place) {
         async v => {
             const messages = await getMessages(place, {
                 count: Number(v.count),
-                offset: readPosition(v.offset),
+                offset: readPosition(v.offset) ?? "first",
                 ackmode: "ack_requeue_true",
                 encoding: "auto",
             });
