@@ -37,8 +37,11 @@ export function importForm() {
     const element = form("Import definitions", fields, "Show the plan", async ({file}) => {
         put(plan);
         const text = await readText(file);
+        const wanted = parseJson(text);
+        if (wanted?.original_vhost_name !== undefined)
+            throw new Error(`${file.name} is the export of one virtual host. Import it with rabbitmqadmin, or with POST /api/definitions/VHOST.`);
         const {left_out: leftOut = []} = (await call("POST", "cluster/definitions/check", text)) ?? {};
-        const rows = planRows(parseJson(text), await call("GET", "definitions"), leftOut);
+        const rows = planRows(wanted, await call("GET", "definitions"), leftOut);
         put(plan, planView(file.name, rows, leftOut), h("div", {className: "tools"}, button("Import", () => carryOut(file.name, text, rows, plan), true)));
         return null;
     });

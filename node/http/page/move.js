@@ -52,7 +52,7 @@ export function moveForm(q) {
         const request = {action: "move", to: values.to, headers: readArguments(values.headers)};
         const which = Object.keys(request.headers).length ? "the ready messages with these headers" : "all ready messages";
         const effects = await Promise.all([queueEffects(q.vhost, q.name), destinationEffects(q.vhost, values.to)]);
-        ask(`Move ${which} from queue ${q.name} to queue ${values.to}`, q.vhost, ...effects);
+        ask(`Move ${which} from queue ${q.name} to queue ${values.to}`, q.vhost, ...effects, "The move stops if you leave this view.");
         await transfer(status, q, request, `queue ${values.to}`);
     });
 }
