@@ -31,7 +31,7 @@ def test_looping_shovels_are_refused():
                       shovel(src_queue="q", dest_exchange="amq.direct"), shovel(src_queue="q", dest_exchange="amq.topic"),
                       shovel(src_queue="q", dest_exchange="amq.topic", dest_exchange_key="a.b"),
                       shovel(src_queue="q", dest_exchange="amq.fanout", dest_exchange_key="any"),
-                      shovel(src_exchange="amq.direct", src_exchange_key="k"),
+                      shovel(src_queue="q", dest_exchange_key="k"), shovel(src_exchange="amq.direct", src_exchange_key="k"),
                       shovel(src_exchange="amq.direct", src_exchange_key="k", dest_exchange="amq.direct")):
             assert LOOPS in api.put("/parameters/shovel/%2F/s", {"value": value}, expect=400).json["reason"], value
             file = {"parameters": [{"vhost": "/", "component": "shovel", "name": "s", "value": value}]}
@@ -66,6 +66,9 @@ def test_stored_looping_shovels_stop():
         assert api.get("/queues/%2F/q")["messages_ready"] == 7
         api.delete("/bindings/%2F/e/amq.fanout/q/q/~")
         kit.wait_for("the shovel continues", lambda: api.get("/queues/%2F/out")["messages"] == 7)
+        value = shovel(src_exchange="amq.topic", src_exchange_key="a.*", dest_exchange_key="a.b")
+        api.put("/parameters/shovel/%2F/pattern", {"value": value})
+        kit.wait_for("the shovel's own binding stops it", lambda: "pattern" in stopped())
 
 
 def test_misspelled_definitions_are_refused():

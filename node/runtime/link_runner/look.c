@@ -55,7 +55,7 @@ static void hold_looping_shovels(struct plan *p, struct topology *t)
 {
     for (size_t i = 0; i < p->count; i++) {
         struct plan_item *item = &p->items[i];
-        if (!item->hold && plan_is_shovel(item)) item->hold = shovel_loop_reason(t, slice_str(item->text));
+        if (!item->hold && plan_is_shovel(item)) item->hold = shovel_loop_reason(t, slice_str(item->text), item->queue);
     }
 }
 
@@ -70,12 +70,12 @@ static void make_plans(struct runner *r, struct topology *t)
     mark_held_links(&r->dynamic, hold);
     for (size_t i = 0; i < r->fixed.count; i++)
         r->fixed.items[i].hold = restored_links_static_hold_reason(t, r->remote_links, slice_str(r->fixed.items[i].text));
-    hold_looping_shovels(&r->dynamic, t);
-    hold_looping_shovels(&r->fixed, t);
     progress_load(&r->dynamic, t);
     progress_load(&r->fixed, t);
     sources_name_queues(&r->dynamic, r->cluster.id);
     sources_name_queues(&r->fixed, r->cluster.id);
+    hold_looping_shovels(&r->dynamic, t);
+    hold_looping_shovels(&r->fixed, t);
     r->statics_listed = static_shovels_read(t, r->settings->node, &r->fixed);
     sources_read(&r->sources, t);
     plan_close(&r->cleanup_tasks);

@@ -332,7 +332,7 @@ struct loop_check {
 static void check_loop(struct shard *s, void *arg)
 {
     struct loop_check *check = arg;
-    check->reason = shovel_loop_reason(broker_topology(shard_broker(s)), check->definition);
+    check->reason = shovel_loop_reason(broker_topology(shard_broker(s)), check->definition, NULL);
 }
 
 int runner_check_shovel_loop(struct runner *r, struct slice value, struct err *err)

@@ -45,37 +45,40 @@ static const char *loop_of_names(const struct shovel_definition *d)
 struct search {
     struct topology *topology;
     const struct queue_record *source;
-    struct slice exchange;
+    const char *exchange, *key; /* Those of the shovel; NULL: each message keeps its own. */
     bool leads_back;
 };
 
-static void try_key(struct search *s, struct slice key)
+static void try_route(struct search *s, struct slice exchange, struct slice key)
 {
     struct route route = {0};
-    if (route_message(s->topology, s->source->vhost, s->exchange, key, (struct slice){0}, &route) && route_is_lasting(&route))
+    if (route_message(s->topology, s->source->vhost, exchange, key, (struct slice){0}, &route) && route_is_lasting(&route))
         for (size_t i = 0; i < route.count; i++) s->leads_back |= route.targets[i].queue == s->source->id;
     route_close(&route);
 }
 
+/* Tries a message that this binding has brought to the source. */
 static void try_binding(void *arg, struct slice exchange, struct slice key)
 {
     struct search *s = arg;
-    if (!s->leads_back && slice_equal(exchange, s->exchange)) try_key(s, key);
+    if (!s->leads_back && (!s->exchange || slice_is(exchange, s->exchange)))
+        try_route(s, exchange, s->key ? slice_str(s->key) : key);
 }
 
-/* Without a key of the shovel's, each message keeps the one with which a binding has brought it to the source. */
-static const char *loop_of_bindings(struct topology *t, const char *vhost, const struct shovel_definition *d)
+static const char *loop_of_bindings(struct topology *t, const char *vhost, const struct shovel_definition *d,
+                                    const char *exchange_queue)
 {
-    const char *name = queue_of(d->src_queue, d->src_address);
-    if (!name || !d->dest_exchange || !*d->dest_exchange) return NULL;
-    struct search s = {t, topology_queue(t, slice_str(vhost), slice_str(name)), slice_str(d->dest_exchange), false};
+    const char *name = d->src_exchange ? exchange_queue : queue_of(d->src_queue, d->src_address);
+    if (!name || queue_of(d->dest_queue, d->dest_address)) return NULL;
+    struct search s = {t, topology_queue(t, slice_str(vhost), slice_str(name)), d->dest_exchange, d->dest_exchange_key, false};
     if (!s.source) return NULL;
-    if (d->dest_exchange_key) try_key(&s, slice_str(d->dest_exchange_key));
+    if (s.exchange && s.key) try_route(&s, slice_str(s.exchange), slice_str(s.key));
     else queue_bindings_each(s.source, try_binding, &s);
-    return s.leads_back ? LOOPS "dest-exchange routes them there; unbind the queue, or choose another destination" : NULL;
+    return s.leads_back ? LOOPS "a binding leads from its destination to that queue; remove it, or choose another destination"
+                        : NULL;
 }
 
-const char *shovel_loop_reason(struct topology *t, struct slice definition)
+const char *shovel_loop_reason(struct topology *t, struct slice definition, const char *exchange_queue)
 {
     struct shovel_definition d;
     struct err err;
@@ -89,7 +92,7 @@ const char *shovel_loop_reason(struct topology *t, struct slice definition)
         for (size_t k = 0; k < d.dest_uris.count && !reason; k++) {
             if (!is_same_vhost(uri, &d.dest_uris.uris[k])) continue;
             reason = loop_of_names(&d);
-            if (!reason && uri->local) reason = loop_of_bindings(t, uri->vhost, &d);
+            if (!reason && uri->local) reason = loop_of_bindings(t, uri->vhost, &d, exchange_queue);
         }
     }
     shovel_definition_close(&d);
