@@ -112,7 +112,7 @@ foreach(trap lost-answers old-disk old-term second-vote)
     sim_seeds(trap-${trap} 1 4 15 warren-sim --run 20000 --trap ${trap})
 endforeach()
 foreach(scenario rebuild-in-pieces late-queue late-half-message new-witness last-leaver drained-pair old-move late-forget
-        stream-after-force held-queue full-rebuild)
+        stream-after-force held-queue full-rebuild outdated-copy)
     sim_seeds(${scenario} 1 3 20 warren-sim --swarm --scenario ${scenario} --run 1000)
 endforeach()
 sim_seeds(upgrade 1 20 100 warren-sim --swarm --scenario upgrade)

@@ -199,6 +199,7 @@ void broker_turn(struct broker *b, uint64_t now_ms)
     if (b->hosts[0] && now_ms >= meta_wait_deadline_ms(b->hosts[0])) meta_wait_tick(b->hosts[0]);
     census_turn(b);
     quota_turn(b, broker_queues);
+    voters_turn(b);
     kafka_consumers_turn(b, broker_queues);
     unacked_budget_turn(b, broker_queues);
     leaders_note_stall(b);

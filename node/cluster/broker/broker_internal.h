@@ -14,6 +14,11 @@ void leaders_set(struct broker *b, uint32_t group, uint8_t node, uint64_t term);
 void leaders_announce(struct broker *b, uint8_t node); /* tells a node which groups this one leads */
 void leaders_heard(struct broker *b, struct mail *m);
 
+/* voters.c */
+void voters_turn(struct broker *b);
+void voters_announce(struct broker *b, uint32_t group, uint8_t node); /* Call it after a MAIL_LEADER to that node. */
+void voters_heard(struct broker *b, const struct mail *m, bool from_sibling);
+
 /* leader_search.c; both borrow the mail */
 void leader_search_query(struct broker *b, const struct mail *m);
 void leader_search_reply(struct broker *b, const struct mail *m, bool from_sibling);

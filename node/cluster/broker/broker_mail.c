@@ -74,6 +74,9 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
     case MAIL_LEADER:
         leaders_heard(b, m);
         break;
+    case MAIL_VOTERS:
+        voters_heard(b, m, from_sibling);
+        break;
     case MAIL_LEADER_QUERY:
         if (!from_sibling) leader_search_query(b, m);
         break;

@@ -55,6 +55,7 @@ static void announce(struct broker *b, uint32_t group, uint8_t node)
     m->term = host_term(b->hosts[group]); /* of our own leadership: the table may know of a newer one already */
     m->leader.node = b->params.node;
     broker_send_mail(b, node, m);
+    voters_announce(b, group, node);
 }
 
 void leaders_announce(struct broker *b, uint8_t node)

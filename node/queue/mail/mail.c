@@ -53,6 +53,7 @@ static const struct encoding {
     [MAIL_DISK_REQUEST]     = {BY_GROUP, {NONE, F(disk.to_shard)}},
     [MAIL_DISK_GRANT]       = {BY_GROUP, {NONE, F(disk.to_shard)}},
     [MAIL_KAFKA_CONSUMERS]  = {BY_GROUP, {NONE, NONE, F(census.shard), F(census.node)}},
+    [MAIL_VOTERS]           = {BY_GROUP, {F(term), NONE, F(voters.nodes)}},
 };
 // clang-format on
 

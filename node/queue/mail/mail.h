@@ -69,6 +69,7 @@ enum mail_type {
     MAIL_DISK_REQUEST = 61, /* disk; the amounts */
     MAIL_DISK_GRANT,        /* the same */
     MAIL_KAFKA_CONSUMERS,   /* census; from any shard to all others (node/queue/port/kafka_consumers.h); the counts */
+    MAIL_VOTERS,            /* voters; from a group's leader to every shard (node/cluster/broker/voters.c) */
     MAIL_TYPES,
 };
 #define READER_GONE UINT64_MAX /* in place of an offset: the stream does not exist */
@@ -94,6 +95,7 @@ struct mail {
         struct { uint64_t configuration_index, connected_nodes; bool is_changing; } report;
         struct { uint64_t configuration_index; uint8_t action /* enum group_order */, node; } order;
         struct { uint64_t bytes, file_bytes, written_bytes; } group_usage;
+        struct { uint64_t nodes; /* 0: the placed ones */ } voters;
         struct { uint64_t bytes; } read_usage;
         struct { uint64_t capacity_bytes; uint16_t cores; } node_usage;
         struct { uint64_t received_bytes, index; } copy;

@@ -79,6 +79,7 @@ struct reading {
 struct leader {
     uint8_t node; /* 0: unknown */
     uint64_t term;
+    uint64_t voters;              /* the servers, with a bit for each; 0: as placed. It is current only during an alarm. */
     uint64_t lost_ms;             /* since when; 0: it is known, or never was */
     uint64_t outage_ended_ms;     /* when it got its first leader, or one after more than an election; 0: never */
     uint64_t elsewhere_until_ms;  /* Until then, another node is known to reach a leader. */

@@ -39,7 +39,7 @@ void alarms_update(struct broker *b)
     a->has_news = false;
 }
 
-/* A blocked group spares nobody, because a node that its placement has left may still be a voter. */
+/* A blocked group spares nobody, because the news of its voters may be late. */
 uint64_t alarms_spared_nodes(const struct broker *b, uint32_t group)
 {
     return b->alarms.alarmed && !blocking_nodes(b, group) ? b->alarms.alarmed : 0;
@@ -89,6 +89,7 @@ static uint64_t blocking_nodes(const struct broker *b, uint32_t group)
     uint64_t servers = 0;
     if (!placed->count || topology_level(b->params.topology) < LEVEL_OF_VERSION_1_3) return a->alarmed;
     for (uint32_t i = 0; i < placed->count; i++) servers |= bit(placed->nodes[i]);
+    if (b->leaders[group].voters) servers = b->leaders[group].voters;
     servers &= ~b->witnesses;
     for (uint64_t nodes = servers & a->low_disks; nodes; nodes &= nodes - 1)
         if (a->reports[__builtin_ctzll(nodes)] & ALARM_BACKLOG) return servers & a->alarmed;

@@ -1,7 +1,7 @@
 /* Decides whom the disk and memory alarms of the nodes block (docs/internals/decisions/0071-stepping-aside.md).
  *
  * An alarm blocks the publishers of a Raft group only if that group has no healthy majority, or a backlog has filled one of
- * its disks. Otherwise the node steps aside there. Every shard decides for itself, from the placement and the nodes' reports.
+ * its disks. Otherwise the node steps aside there. Every shard decides for itself, from the voters and the nodes' reports.
  * Sets of nodes have one bit for each ID.
  *
  * Thread: the shard's. All functions borrow their arguments, and none fails. Reasons are constant strings. */

@@ -15,6 +15,7 @@ enum { NODES = 4, WIDE = 1, OTHER = 2 };
 struct cluster {
     struct broker broker;
     struct broker_io io;
+    struct leader leaders[OTHER + 1];
     uint8_t down;
 };
 
@@ -43,6 +44,7 @@ static int setup_older_level(void **state)
     c->io = (struct broker_io){.self = c, .connected = is_connected};
     b->params = (struct broker_params){.node = 1, .shard_count = 1, .group_count = 3, .topology = topology_create_with_spare(2, 0)};
     b->io = &c->io;
+    b->leaders = c->leaders;
     ports_open(b);
     for (unsigned node = 1; node <= NODES; node++) {
         struct topology_command command = member_tell_command(node, none, none, none, none);
@@ -102,6 +104,17 @@ static void a_backlog_blocks_the_groups_of_its_node(void **state)
     assert_int_equal(report(*state, 4, ALARM_DISK), 0);
 }
 
+static void a_move_unblocks_a_group_only_when_its_voters_have_changed(void **state)
+{
+    struct broker *b = *state;
+    place(b, WIDE, (struct placed){1, {1}});
+    b->leaders[WIDE].voters = 1 << 1 | 1 << 2;
+    assert_int_equal(report(b, 2, ALARM_DISK), 1);
+    assert_int_equal(alarms_spared_nodes(b, WIDE), 0);
+    b->leaders[WIDE].voters = 0;
+    assert_int_equal(report(b, 2, ALARM_DISK), 0);
+}
+
 static void a_mixed_cluster_blocks_everybody(void **state)
 {
     assert_int_equal(report(*state, 4, ALARM_DISK), 2);
@@ -159,6 +172,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_minority_steps_aside, setup, teardown),
         cmocka_unit_test_setup_teardown(a_backlog_blocks_the_groups_of_its_node, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_move_unblocks_a_group_only_when_its_voters_have_changed, setup, teardown),
         cmocka_unit_test_setup_teardown(a_mixed_cluster_blocks_everybody, setup_older_level, teardown),
         cmocka_unit_test_setup_teardown(a_failed_or_stalled_node_is_not_healthy, setup, teardown),
         cmocka_unit_test_setup_teardown(a_backlog_blocks_at_the_first_disk_alarm, setup, teardown),
