@@ -169,6 +169,7 @@ void outgoing_turn(struct group *g, struct outgoing *o)
         transfer_source_read(o->source, range, on_range_read, a);
     }
     bool soon = core_state(g->core) != CORE_LEADER || (g->params.saves_room && *g->params.saves_room);
+    soon |= !o->sent_ms && core_match_index(g->core, o->node) >= o->index; /* The offer has crossed the end of a rebuild. */
     bool silent = g->now_ms > o->used_ms + (soon ? TRANSFER_FORGET_SOON_MS : TRANSFER_FORGET_MS); /* a DONE may be lost */
     if (o->closing || silent) outgoing_close(o);
 }
