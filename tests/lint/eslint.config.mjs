@@ -3,7 +3,8 @@ const browser = ["console", "document", "fetch", "location", "history", "localSt
                  "setTimeout", "clearTimeout", "setInterval", "clearInterval", "requestAnimationFrame", "btoa", "atob", "alert",
                  "confirm", "prompt", "Blob", "File", "FileReader", "FormData", "Headers", "Request", "Response", "URL",
                  "URLSearchParams", "AbortController", "Event", "CustomEvent", "HTMLElement", "Node", "TextDecoder",
-                 "TextEncoder", "matchMedia", "performance", "ResizeObserver", "scrollTo", "IntersectionObserver", "EventSource"];
+                 "TextEncoder", "matchMedia", "performance", "ResizeObserver", "scrollTo", "IntersectionObserver", "EventSource",
+                 "AbortSignal", "crypto"];
 
 export default [{
     languageOptions: {

@@ -159,6 +159,12 @@ export function steadied(points, marks) {
     });
 }
 
+/** Only leaders count their queues, so a sum is no length while at most half of the nodes report. `lists` has each node's points. */
+export function whileMajority(points, lists, gap) {
+    const times = lists.map(list => new Set(list.map(([ms]) => ms)));
+    return points.filter(([ms]) => ms < gap?.until || 2 * times.filter(own => own.has(ms)).length > lists.length);
+}
+
 // --- events ---
 
 /** Without what stands before the @, when that leaves no two the same. */

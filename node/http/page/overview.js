@@ -7,7 +7,7 @@ import {timeChart} from "./chart.js";
 import {bytes, card, count, duration, h, rate} from "./dom.js";
 import {table} from "./table.js";
 import {exportForm, importForm} from "./definitions.js";
-import {events, gapOf, happenings, history, perSecond, rangePicker, steadied, sum} from "./history.js";
+import {events, gapOf, happenings, history, perSecond, rangePicker, steadied, sum, whileMajority} from "./history.js";
 import {integrityCell} from "./integrity.js";
 import {lagPanel} from "./kafka.js";
 import {removals} from "./ledger.js";
@@ -54,7 +54,8 @@ const perSecondText = value => (typeof value === "number" ? rate({rate: value}) 
 export function clusterCharts({nodes, span}, marks) {
     const all = Object.values(nodes),
         gap = gapOf(nodes, LENGTHS[0][0], marks);
-    const lengths = LENGTHS.map(([column, name]) => ({name, points: steadied(sum(all.map(node => node[column])), marks)}));
+    const total = lists => whileMajority(steadied(sum(lists), marks), lists, gap);
+    const lengths = LENGTHS.map(([column, name]) => ({name, points: total(all.map(node => node[column]))}));
     const flows = FLOWS.map(([column, name]) => ({name, points: sum(all.map(node => perSecond(node[column])))}));
     return [
         timeChart({title: "Queued messages", series: lengths, span, marks, gap, format: value => count(value && Math.round(value))}),
@@ -174,7 +175,9 @@ export async function overview(parts, context) {
         picture,
         sitePanel(site),
         archivePanel(archive),
-        h("div", {className: "charts"}, clusterCharts({span, nodes: samples}, marks)),
+        nodes.length
+            ? h("div", {className: "charts"}, clusterCharts({span, nodes: samples}, marks))
+            : h("p", {className: "quiet"}, "The cluster's charts require the monitoring or administrator tag."),
         h(
             "div",
             {className: "panels"},
