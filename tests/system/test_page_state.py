@@ -74,9 +74,9 @@ def test_queue_filters():
         assert api.get("/queues?policy=missing") == []
 
 
-@pytest.mark.limit(400)
-@pytest.mark.extended
-def test_every_screen():
+@pytest.mark.limit(600)
+@pytest.mark.parametrize("depth", [pytest.param("brief", marks=pytest.mark.extended), pytest.param("thorough", marks=pytest.mark.long)])
+def test_every_screen(depth):
     """Old figures are marked, forbidden lists are not empty, the address has the view, and names and sorting suit a phone"""
     require_browser()
     with furnished_cluster(haproxy=True) as cluster:
@@ -86,7 +86,7 @@ def test_every_screen():
                   "lose the majority": lambda: kit.kill(*cluster.nodes[1:]),
                   "kill the last node": lambda: kit.kill(first)}
         proxy = f"http://127.0.0.1:{cluster.base_port + first.http_port - first.amqp_port}"
-        command = ["/usr/bin/python3", SCRIPTS / "page_state.py", proxy, "every_screen", url_of(first)]
+        command = ["/usr/bin/python3", SCRIPTS / "page_state.py", proxy, "every_screen", url_of(first), f"--{depth}"]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as browser:
             for line in browser.stdout:
                 faults.pop(line.strip())()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The browser's part of test_page_state.py: `page_state.py PROXY_URL every_screen NODE_URL`.
+"""The browser's part of test_page_state.py: `page_state.py PROXY_URL every_screen NODE_URL [--thorough]`.
 
 The screens are found by following the page's links, so a new one is checked without a change here. For a fault, the script
 prints a line and waits for one."""
@@ -15,7 +15,10 @@ from selenium.webdriver.support.select import Select
 
 from page_views import PHONE, run, texts
 
-THOROUGH = "--thorough" in sys.argv     # Every screen is reloaded, and opened by the tenant.
+# Without it, screens with the same controls share the checks of those controls, and only two screens are reloaded.
+THOROUGH = "--thorough" in sys.argv
+CONTROLS = """return [...document.querySelectorAll("main :is(.tools, .search) input"), document.querySelector("th .sorts")]
+    .map(e => e?.name).join() + /Page 1 of [2-9]/.test(document.querySelector("main").textContent)"""
 # Calls back once the page has built its view again after ACTION.
 REDRAWN = """
     const done = arguments[arguments.length - 1], before = document.querySelector("main h1");
@@ -253,10 +256,14 @@ def check_outages(tour):
 
 def check_screens(tour):
     tour.browser.set_script_timeout(90)
-    screens = []
+    screens, checked_controls = [], set()
     for address in screens_of(tour):
         screens.append(address)
-        for check in check_layout, check_forbidden_lists, check_failed_refresh, check_cursor, check_phone, check_place:
+        checks = [check_layout, check_forbidden_lists]
+        if (controls := script(tour, CONTROLS)) not in checked_controls or THOROUGH:
+            checks += [check_failed_refresh, check_cursor, check_phone, check_place]
+        checked_controls.add(controls)
+        for check in checks:
             try:
                 check(tour)
             except Exception as error:
