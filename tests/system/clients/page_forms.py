@@ -57,6 +57,7 @@ COUNTING_BUTTONS = {"Purge messages", "Delete this queue", "Delete this exchange
 CLUSTER_OBJECTS = re.compile(r"(users|user-limits|rebalance)/|vhosts/[^/]*$")
 
 # Records questions and requests. With `isDry`, a change is answered without reaching the node, so that its object remains.
+# While the node's objects stay the same, a `cache` answers repeated GETs, which saves CPU time.
 PROBE = """
 const probe = window.probe = {pending: 0, reset(isYes, isDry) { Object.assign(probe, {isYes, isDry, asked: [], errors: [], sent: []}); }};
 probe.reset(false, false);
@@ -69,9 +70,13 @@ window.fetch = async (url, options = {}) => {
     if (!isRead && probe.isDry) return new Response('{"next": null}');
     probe.pending++;
     try {
+        const key = options.method === "GET" ? url : Symbol();
+        if (probe.cache?.has(key)) return probe.cache.get(key);
         const reply = await realFetch(url, options);
         const text = await reply.text();
-        return {ok: reply.ok, status: reply.status, statusText: reply.statusText, text: async () => text};
+        const complete = {ok: reply.ok, status: reply.status, statusText: reply.statusText, text: async () => text};
+        probe.cache?.set(key, complete);
+        return complete;
     } finally {
         probe.pending--;
     }
@@ -301,6 +306,7 @@ def check_partial_changes(tour):
     assert api("parameters/shovel/sales/carry")["value"] == {**stored, "rate-limit": 9, "reconnect-delay": 7}
 
     visit(tour, "#/admin/policies/sales/limit")
+    script(tour, "document.body.style.display = ''")
     tour.shows("log\norders", str(BIG))
     assert "spare" not in tour.text()
 
@@ -326,9 +332,11 @@ def forms(tour):
     tour.browser.refresh()
     tour.browser.set_script_timeout(90)
     tour.shows("Queues with a backlog")
+    script(tour, "probe.cache = new Map(); document.body.style.display = 'none'")   # Painting would take most of the CPU time.
     screens = find_screens(tour)
     check_buttons(tour, screens)
     check_edits(tour, screens)
+    script(tour, "probe.cache = null")
     check_forms(tour, screens)
     check_partial_changes(tour)
     check_mouse(tour)
