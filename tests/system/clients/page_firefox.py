@@ -30,6 +30,11 @@ class FirefoxTour(Tour):
     def look(self, *, width=1360, height=900, dark=False):
         self.browser.set_window_size(width, height)
 
+    def hold(self, word):
+        """Firefox's driver does not scroll to the target of the mouse."""
+        self.browser.execute_script("arguments[0].scrollIntoView({block: 'center'})", self.labelled("button", word))
+        return super().hold(word)
+
 
 def main():
     tour = FirefoxTour(*sys.argv[1:3])
