@@ -9,7 +9,9 @@
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
+#include "node/http/state/caller.h"
 #include "node/http/state/shards.h"
+#include "node/runtime/shard/client_memory.h"
 #include "router/internal_state.h"
 #include "router/json.h"
 #include "router/link_owner.h"
@@ -186,6 +188,43 @@ bool item_command(struct http *h, struct item_name n, json_t *value, struct buf 
     return ok;
 }
 
+/* A vhost may hold so much in policies and parameters, however short memory is. */
+enum { ASSURED_ITEM_BYTES = 256 << 10, ITEM_OVERHEAD_BYTES = 512 };
+
+struct admission {
+    struct item_name name;
+    size_t size;
+    bool is_refused;
+};
+
+static void admit_on_shard(struct shard *s, void *arg)
+{
+    static const enum registry_kind kinds[] = {REGISTRY_POLICY, REGISTRY_PARAMETER};
+    struct admission *a = arg;
+    const struct topology *t = broker_topology(shard_broker(s));
+    const struct registry_item *item = registry_find(t, a->name.kind, a->name.vhost, a->name.name, a->name.detail);
+    if ((item && item->value.size >= a->size) || !object_memory_is_short(shard_object_budget(s)->totals)) return;
+    size_t bytes = 0;
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+        uint64_t cursor = registry_seek(t, kinds[i], a->name.vhost, (struct slice){0});
+        while (bytes < ASSURED_ITEM_BYTES && (item = registry_next(t, kinds[i], &cursor)) && slice_equal(item->vhost, a->name.vhost))
+            bytes += item->value.size + ITEM_OVERHEAD_BYTES;
+    }
+    a->is_refused = bytes >= ASSURED_ITEM_BYTES;
+}
+
+/* A tenant's policies and parameters must not raise the memory alarm. As in object_budget.h, what exists stays. */
+static bool admit(struct request *r, struct item_name n, const struct topology_command *c, struct refusal *why)
+{
+    struct admission a = {n, c->arguments.size};
+    if (c->type != TOPOLOGY_SET || (n.kind != REGISTRY_POLICY && n.kind != REGISTRY_PARAMETER)) return true;
+    if (r->trusted || caller_has(r, TAG_ADMINISTRATOR)) return true;
+    shard_call_any(node_shard(r->http->params.node, 0), admit_on_shard, &a);
+    if (a.is_refused)
+        rule_refuse(why, 400, "no memory for more policies and parameters in vhost '%.*s'; delete unused ones", SLICE_ARG(n.vhost));
+    return !a.is_refused;
+}
+
 /* A change that got no reply (541) may still take effect, so it is audited too. */
 static bool change_item(struct request *r, struct item_name n, const struct topology_command *c, struct refusal *why)
 {
@@ -193,6 +232,7 @@ static bool change_item(struct request *r, struct item_name n, const struct topo
         *why = (struct refusal){.code = 400, .text = "names that begin with " INTERNAL_STATE_PREFIX " are reserved"};
         return false;
     }
+    if (!admit(r, n, c, why)) return false;
     json_t *before = item_get(r->http, n), *after = c->type == TOPOLOGY_SET ? value_json(c->arguments) : NULL;
     bool done = change(r->http, c, why);
     if (done || why->code == 541) audit_item_change(r, n, before, after, !done);
@@ -224,7 +264,8 @@ void items_set_together(struct request *r, struct item_update *updates, size_t c
         struct item_update *u = &updates[i];
         struct buf canonical = {0};
         u->why = (struct refusal){0};
-        if (item_command(r->http, u->name, u->value, &canonical, &commands[proposed], &u->why))
+        if (item_command(r->http, u->name, u->value, &canonical, &commands[proposed], &u->why) &&
+            admit(r, u->name, &commands[proposed], &u->why))
             proposals[proposed++] = (struct proposal){u, canonical, item_get(r->http, u->name)};
         else buf_close(&canonical);
         u->value = NULL;

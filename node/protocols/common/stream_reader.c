@@ -1,5 +1,8 @@
 #include "node/protocols/common/stream_reader.h"
 
+#include "node/protocols/rules/object_budget.h"
+#include "router/members.h"
+
 enum { RANGE_BYTES = 128 << 10 };
 
 enum rule_result stream_reader_check_prefetch(const struct principal *p, struct slice stream, uint32_t prefetch,
@@ -20,6 +23,8 @@ void stream_reader_open(struct stream_reader *r, const struct publisher *publish
     r->offset = position.from == LOG_OFFSET && !position.name.size ? position.value : 0; /* It may not exist yet. */
     if (!position.bytes) position.bytes = RANGE_BYTES;
     position.position = &r->offset;
+    position.refuses_new_name = position.name.size && object_vhost_is_full(publisher->principal) &&
+                                topology_level(access_topology(publisher->principal)) >= LEVEL_OF_VERSION_1_3;
     backend->read(backend->self, publisher->channel, &position);
 }
 

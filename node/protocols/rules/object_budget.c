@@ -241,6 +241,12 @@ void object_account_release_transaction(struct object_account *a, uint64_t bytes
 
 /* --- Queues, exchanges and bindings --- */
 
+bool object_vhost_is_full(const struct principal *p)
+{
+    const struct object_budget *b = p->account ? p->account->budget : NULL;
+    return b && b->is_vhost_full && b->is_vhost_full(b->log_arg, access_vhost(p)) && memory_account_is_short(b->memory, *b->now_ms);
+}
+
 static enum rule_result admit_definition(struct principal *p, enum object_kind kind, struct slice creator,
                                          struct footprint object, struct refusal *refusal)
 {
@@ -251,7 +257,7 @@ static enum rule_result admit_definition(struct principal *p, enum object_kind k
     if (!fits(p, &demand)) /* The object may exist already, or others may have been deleted. */
         return access_when_current(p, RULE_DONE) == RULE_WAIT ? RULE_WAIT : refuse(p, &demand, refusal);
     /* A user's estimate knows nothing of the state that has filled the memory. */
-    if (b->is_vhost_full && b->is_vhost_full(b->log_arg, access_vhost(p)) && memory_account_is_short(b->memory, *b->now_ms)) {
+    if (object_vhost_is_full(p)) {
         if (access_when_current(p, RULE_DONE) == RULE_WAIT) return RULE_WAIT;
         atomic_fetch_add(&b->totals->refusals[kind], 1);
         return rule_refuse(refusal, kinds[kind].code,

@@ -81,6 +81,9 @@ enum rule_result object_admit_declaration(struct principal *p, const struct topo
                                           struct refusal *refusal);
 /* The same for a binding in the principal's vhost. One that exists is always admitted. */
 enum rule_result object_admit_binding(struct principal *p, const struct binding *binding, struct refusal *refusal);
+/* Returns whether the principal's vhost is blocked for its memory, and nothing is free. Its clients may then add nothing that
+ * outlives them: no definition, persistent session or consumer name. */
+bool object_vhost_is_full(const struct principal *p);
 /* Returns the size of the largest message, which is usually the watermark. */
 uint64_t object_message_bytes_max(const struct object_totals *totals);
 /* Refuses a message that could never fit in the node's memory. Never waits. */

@@ -1,4 +1,5 @@
 /* Offsets that readers store, and questions about a log that no reader asks. */
+#include "node/protocols/rules/object_budget.h"
 #include "node/protocols/stream/session_internal.h"
 
 /* --- stored offsets --- */
@@ -13,7 +14,8 @@ void stream_offset_flush(struct stream_session *s)
     o->to.queue = 0;
 }
 
-/* Whoever may not do it hears nothing. */
+/* Whoever may not do it hears nothing. Dropping an offset would be silent too. So in a vhost that has no memory, it is stored
+ * behind a question, and the reply ends the connection if the name was new. */
 bool stream_store_offset(struct stream_session *s, const struct stream_frame *f)
 {
     const struct queue_record *q = NULL;
@@ -22,12 +24,16 @@ bool stream_store_offset(struct stream_session *s, const struct stream_frame *f)
     enum rule_result result = declare_find_stream(&s->principal, f->stream, AUTH_READ, &q, &refusal);
     if (result == RULE_WAIT) return stream_wait(s);
     if (result == RULE_REFUSED || f->text.size > STREAM_NAME_MAX) return true;
-    if (o->to.queue != q->id || !slice_equal(f->text, slice_of(o->reference, o->reference_size)))
-        stream_offset_flush(s);
+    bool is_same = slice_equal(f->text, slice_of(o->reference, o->reference_size));
+    bool asks = !is_same && object_vhost_is_full(&s->principal);
+    if (o->to.queue != q->id || !is_same) stream_offset_flush(s);
     stream_target_set(&o->to, q);
     o->reference_size = (uint8_t)f->text.size;
     if (f->text.size) memcpy(o->reference, f->text.data, f->text.size);
     o->offset = f->number;
+    if (!asks) return true;
+    stream_ask(s, f, f->stream);
+    s->backend->recall(s->backend->self, s->channel, o->to.group, o->to.queue, LOG_OFFSET_OF, f->text);
     return true;
 }
 

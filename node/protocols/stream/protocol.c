@@ -1,4 +1,5 @@
 /* The stream protocol as one of the protocols that the shard and the broker know. */
+#include "node/protocols/rules/object_budget.h"
 #include "node/protocols/stream/session_internal.h"
 
 /* --- life --- */
@@ -68,7 +69,8 @@ static void recalled(struct stream_session *s, const struct stream_question *q, 
     bool offset = q->key == STREAM_QUERY_OFFSET, none = reply->code == REPLY_EMPTY;
     bool refused = reply->reply_code || (reply->code && !none);
     uint16_t code = refused ? STREAM_DOES_NOT_EXIST : none && offset ? STREAM_NO_OFFSET : STREAM_OK;
-    if (reply->code == REPLY_IN_USE) code = STREAM_PRECONDITION_FAILED; /* The stream cannot keep another name. */
+    if (reply->code == REPLY_IN_USE || (none && offset && object_vhost_is_full(&s->principal)))
+        code = STREAM_PRECONDITION_FAILED; /* The stream cannot keep another name. */
     if (stream_reply_is_unknown(reply)) code = STREAM_NOT_AVAILABLE;
     stream_send(s, &(struct stream_frame){.key = q->key,
                                           .answer = true,
@@ -104,6 +106,10 @@ static void reply(struct session *session, uint16_t channel, const struct backen
     case STREAM_CONSUMER_UPDATE:
         stream_started(s, &q, r);
         stream_report_deletions(s);
+        break;
+    case STREAM_STORE_OFFSET:
+        if (r->code == REPLY_EMPTY || r->code == REPLY_IN_USE)
+            stream_fail(s, STREAM_PRECONDITION_FAILED, "the vhost has no memory for more consumer names; delete unused ones");
         break;
     case STREAM_STATS:
     case STREAM_RESOLVE_OFFSET_SPEC:

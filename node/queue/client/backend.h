@@ -62,6 +62,7 @@ struct backend_reader {
     uint32_t bytes;    /* of a piece, about */
     struct slice name; /* behind the offset that is stored under it, if there is one; may be empty */
     bool wants_newest; /* see session_piece() */
+    bool refuses_new_name; /* as in struct command_seek */
     const uint64_t *position; /* the consumer's next offset, valid until the read ends; NULL: it is not listed */
 };
 
@@ -75,6 +76,8 @@ enum route_currency {
     ROUTE_WAITS,
     ROUTE_TIMED_OUT, /* The meta group has not confirmed the topology within the timeout. */
 };
+
+struct use;
 
 struct backend {
     void *self;
@@ -104,6 +107,8 @@ struct backend {
     /* Logs that Warren ignores `what` of this client. May be NULL. */
     void (*ignored)(void *self, const char *peer, struct slice user, struct slice what, const char *reason);
     void (*count_reads)(void *self, uint64_t stream, const struct backend_reads *reads); /* adds to its statistics */
+    /* Lists the session under this key until use_end() (use_index.h). May be NULL. */
+    void (*uses)(void *self, struct use *use, uint64_t key);
 
     /* --- channels --- */
     struct backend_channel *(*channel_open)(void *self, uint16_t channel);

@@ -53,11 +53,12 @@ bool command_append_decode(struct slice payload, struct command_append *c)
 
 void command_seek_encode(struct chunk_writer *w, const struct command_seek *c)
 {
-    chunk_writer_begin_command(w, 0, COMMAND_SEEK, 17 + (c->name.size ? 1 + c->name.size : 0));
+    chunk_writer_begin_command(w, 0, COMMAND_SEEK, 17 + (c->name.size ? 1 + c->name.size + c->refuses_new_name : 0));
     buf_put_le64(&w->bytes, c->queue);
     buf_put_u8(&w->bytes, c->from);
     buf_put_le64(&w->bytes, c->value);
     if (c->name.size) buf_put_short(&w->bytes, c->name);
+    if (c->name.size && c->refuses_new_name) buf_put_u8(&w->bytes, 1);
 }
 
 bool command_seek_decode(struct slice payload, struct command_seek *c)
@@ -68,5 +69,7 @@ bool command_seek_decode(struct slice payload, struct command_seek *c)
     c->value = reader_le64(&r);
     c->name = (struct slice){0};
     if (reader_left(&r)) c->name = reader_bytes(&r, reader_u8(&r));
+    c->refuses_new_name = reader_left(&r) > 0;
+    if (c->refuses_new_name && reader_u8(&r) != 1) return false;
     return !r.failed && !reader_left(&r) && c->from >= LOG_FIRST && c->from <= LOG_AGE;
 }

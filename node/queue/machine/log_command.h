@@ -41,6 +41,7 @@ struct command_seek {
     uint8_t from;      /* enum log_from */
     uint64_t value;    /* offset; ms since 1970; ms before now */
     struct slice name; /* of a reader: behind the offset that it stored, if there is one; at most 255 bytes, or empty */
+    bool refuses_new_name; /* The vhost has no memory for it. This needs LEVEL_OF_VERSION_1_3, and a name. */
 };
 void command_seek_encode(struct chunk_writer *w, const struct command_seek *c);
 bool command_seek_decode(struct slice payload, struct command_seek *c);

@@ -310,8 +310,8 @@ void quota_hold_for_memory(struct broker *b, struct slice vhost, uint64_t bytes)
     v->hold_log_at_ms = b->now_ms + LOG_AGAIN_MS;
     broker_note(b, 1,
                 "node backlogs_limited vhost=\"%.*s\" bytes=%llu action=\"memory is short, and the vhost's queues and their "
-                "state take too much of it, so its publishers are blocked; drain or delete the queues that warrenctl "
-                "memory_top shows\"",
+                "state take too much of it, so its publishers are blocked; drain the queues that warrenctl memory_top "
+                "shows, or delete them to free their producer IDs; delete unused MQTT sessions and stream offsets\"",
                 (int)vhost.size, (const char *)vhost.data, (unsigned long long)bytes);
 }
 

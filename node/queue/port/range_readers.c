@@ -30,7 +30,7 @@ static void seek_by_command(struct range_reader *r, struct slice name)
     reader_withdraw(&r->base);
     if (!q) return;
     struct port *p = channel_port(r->base.channel, r->base.group);
-    command_seek_encode(port_write(p), &(struct command_seek){r->what.queue, r->what.from, r->what.value, name});
+    command_seek_encode(port_write(p), &(struct command_seek){r->what.queue, r->what.from, r->what.value, name, r->what.refuses_new_name});
     question_on(q, p);
 }
 

@@ -5,6 +5,7 @@
 #include "node/formats/mqtt/will_owner.h"
 #include "node/protocols/mqtt/session/batch.h"
 #include "node/protocols/mqtt/session/copies.h"
+#include "node/protocols/rules/object_budget.h"
 #include "router/members.h"
 #include "router/replicas.h"
 #include "router/vhost_quota.h"
@@ -174,6 +175,7 @@ static enum mqtt_progress take(struct mqtt_session *s, const struct mqtt_connect
                                    .name = s->principal.client_id,
                                    .user = buf_slice(&user),
                                    .data = buf_slice(&will)};
+    if (s->expiry_s && object_vhost_is_full(&s->principal)) command.number = 0; /* Only existing sessions go on. */
     s->group = topology_home_group(t, access_vhost(&s->principal), buf_slice(&s->queue_name));
     s->request.step = TAKEN;
     mqtt_ask(s, s->group, &command);
@@ -203,6 +205,9 @@ static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connec
     if (reply->code == REPLY_EXCLUSIVE) return go_to(s, REPLACE_USER);
     if (reply->code != REPLY_OK && s->principal.is_replacement)
         return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "%s", s->request.refusal);
+    if (reply->code != REPLY_OK && s->expiry_s && object_vhost_is_full(&s->principal))
+        return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "no memory for another persistent session in vhost '%.*s'; delete unused ones",
+                         SLICE_ARG(s->principal.vhost));
     if (reply->code != REPLY_OK)
         return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "vhost '%.*s' has reached its limit of MQTT sessions",
                          SLICE_ARG(s->principal.vhost));

@@ -519,7 +519,8 @@ void log_seek(struct queue_machine *m, struct machine_port *port, const struct c
     struct command_seek c;
     struct queue *q = command_seek_decode(command->payload, &c) ? queue_find(m, c.queue) : NULL;
     bool found = q && log_is_kept(q);
-    if (found && c.name.size && log_refuses_name(m, &stream_of(q)->offsets, c.name)) {
+    if (found && c.name.size &&
+        (c.refuses_new_name ? !recall_find(&stream_of(q)->offsets, c.name) : log_refuses_name(m, &stream_of(q)->offsets, c.name))) {
         port_table_reply(port_base_of(port), command->number, REPLY_IN_USE, NO_RESULT,
                          slice_str("the stream cannot store the offset of another consumer name; delete unused names with "
                                    "warrenctl delete_stream_tracking"),
