@@ -1,5 +1,6 @@
 """A request about one object finds what the listings say about it, on whichever node and shard its clients are."""
 
+import concurrent.futures
 import contextlib
 
 import pytest
@@ -10,7 +11,7 @@ from http_api import Api, name
 from release_kit import binary_of
 
 QUEUES = {"jobs": {}, "single": {"x-single-active-consumer": True}, "log": {"x-queue-type": "stream"}, "odd %41= (1)": {}}
-COUNTERS = ("confirm", "return_unroutable", "drop_unroutable")
+COUNTERS = ("publish", "confirm", "return_unroutable", "drop_unroutable")
 
 
 def open_clients(cluster, stack):
@@ -80,6 +81,51 @@ def test_publishers_of_one_exchange():
             assert [api.get(f"/exchanges/%2F/amq.{one}")["message_stats"]["publish_in"] for one in ("default", "fanout")] == [4, 3]
 
 
+def test_publishers_that_come_and_go(node):
+    """An exchange finds a connection through any of its channels, also after they have closed"""
+    def check(expected):
+        assert Api(node).get("/exchanges/%2F/amq.headers")["message_stats"]["publish_in"] == expected
+
+    with kit.connected(node) as connection:
+        for count, channel in enumerate((2, 3, 2), 1):
+            connection.open_channel(channel)
+            connection.publish(channel, "amq.headers", "", b"")
+            connection.call(channel, "basic.qos", prefetch_count=1)
+            check(count)
+            connection.call(channel, "channel.close")
+            check(count)
+    check(3)
+
+
+def test_a_browser_is_among_the_consumers(node):
+    """A queue shows its browsers, although no replica knows them"""
+    with kit.connected(node) as connection:
+        kit.declare(connection, "browsed")
+        kit.publish(connection, "browsed", kit.numbered(3))
+        connection.call(1, "basic.qos", prefetch_count=1)
+        connection.call(1, "basic.consume", queue="browsed", consumer_tag="browser", arguments={"x-browse": True})
+        assert tags(Api(node).get("/queues/%2F/browsed")["consumer_details"]) == ["browser"]
+        connection.call(1, "basic.cancel", consumer_tag="browser")
+        assert Api(node).get("/queues/%2F/browsed")["consumer_details"] == []
+
+
+def test_requests_are_no_connections():
+    """The session of an HTTP request that is under way is not taken for a client's"""
+    def publish(_):
+        message = {"properties": {}, "routing_key": "jobs", "payload": "", "payload_encoding": "string"}
+        api.post("/exchanges/%2F/amq.default/publish", message)
+
+    with kit.cluster(nodes=1, settings={"shards": 1}) as cluster, concurrent.futures.ThreadPoolExecutor(3) as pool:
+        api = Api(cluster.nodes[0])
+        api.put("/queues/%2F/jobs")
+        publishes = [pool.submit(publish, number) for number in range(150)]
+        while not publishes[-1].done():
+            assert api.get("/vhosts/%2F/connections") == api.get("/connections/username/guest") == []
+        for done in publishes:
+            done.result()
+        assert api.get("/vhosts/%2F")["message_stats"]["publish"] == len(publishes)
+
+
 def test_one_shovel():
     """The status of a shovel is found by its exact name, whatever characters that has"""
     shovels = ["a", "ab", '}{"a', "\\", "é"]
@@ -125,7 +171,7 @@ def test_confirms_and_unroutable_messages_of_a_vhost():
     def check(expected):
         for api in apis:
             assert counts(api.get("/vhosts/shop")) == expected
-            assert [counts(vhost) for vhost in api.get("/vhosts")] == [[0, 0, 0], expected]
+            assert [counts(vhost) for vhost in api.get("/vhosts")] == [[0, 0, 0, 0], expected]
 
     def publish(connection):
         kit.declare(connection, "orders")
@@ -138,12 +184,12 @@ def test_confirms_and_unroutable_messages_of_a_vhost():
         apis = [Api(node) for node in cluster.nodes]
         for _ in range(2):
             apis[0].put("/vhosts/shop")
-            check([0, 0, 0])
+            check([0, 0, 0, 0])
             with kit.connected(cluster.nodes[0], vhost="shop") as first, kit.connected(cluster.nodes[1], vhost="shop") as second:
                 publish(first)
                 publish(second)
-                kit.wait_for("the confirms", lambda: counts(apis[0].get("/vhosts/shop")) == [14, 4, 2])
-                check([14, 4, 2])
+                kit.wait_for("the confirms", lambda: counts(apis[0].get("/vhosts/shop")) == [14, 14, 4, 2])
+                check([14, 14, 4, 2])
             kit.wait_for("the connections have closed", lambda: not apis[0].get("/connections"))
-            check([14, 4, 2])
+            check([14, 14, 4, 2])
             apis[0].delete("/vhosts/shop")

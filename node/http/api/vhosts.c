@@ -94,6 +94,8 @@ static void add_remote_queues(void *arg, json_t *batch)
         if (!sum->remote) sum->remote = json_object();
         json_sum(sum->remote, counts);
         json_decref(counts);
+        json_object_del(json_object_get(sum->remote, "message_stats"), "publish"); /* See vhost_publishes.h. */
+        json_object_del(json_object_get(sum->remote, "message_stats"), "publish_details");
     }
     json_decref(batch);
 }

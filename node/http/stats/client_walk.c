@@ -73,20 +73,11 @@ static bool add_session(void *cursor, const struct session *session)
     return !session || add_name(cursor, shard_session_name_hash(session));
 }
 
-static bool has_published(const struct session *session, struct slice exchange)
-{
-    struct session_exchange_info info;
-    for (uint64_t at = 0; session_next_exchange(session, &at, &info);)
-        if (slice_equal(info.name, exchange)) return true;
-    return false;
-}
-
 static bool add_session_of_vhost(void *cursor, const struct session *session)
 {
     struct cursor *c = cursor;
     if (++c->tests > TESTS_MAX) return false;
     if (c->queue && c->uses_queue && !c->uses_queue(session, c->queue)) return true;
-    if (slice_is(c->scope->kind, FLOW_EXCHANGE) && !has_published(session, c->scope->name)) return true;
     return add_session(c, session);
 }
 
@@ -107,7 +98,9 @@ static bool find_candidates(struct cursor *c, const struct broker *b)
 {
     const struct stat_scope *scope = c->scope;
     if (connection_of(scope).data) return add_name(c, hash_slice(connection_of(scope)));
-    if (scope->ids.data) return add_by_ids(c, b);
+    if (scope->ids.data) return add_by_ids(c, b) && (!c->queue || session_search_by_use(b, c->queue, add_session, c));
+    if (slice_is(scope->kind, FLOW_EXCHANGE) && scope->vhost.data && scope->name.data)
+        return session_search_by_use(b, use_key_of_exchange(scope->vhost, scope->name), add_session, c);
     if (slice_is(scope->kind, SCOPE_USER)) return session_search_by_name(b, CONNECTION_BY_USER, scope->name, add_session, c);
     return scope->vhost.data && session_search_by_name(b, CONNECTION_BY_VHOST, scope->vhost, add_session_of_vhost, c);
 }

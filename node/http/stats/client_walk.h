@@ -1,8 +1,8 @@
 /* Walks those client connections of this node that a scope (stat_table.h) concerns, in slices that do not hold up their shard.
  *
- * Indexes find them by a connection's or a channel's name, by a user, by a vhost, and by the scope's IDs. The clients of an
- * exchange or a stream have no index, because it would make each connection larger; a cheap test picks them from those of the
- * vhost. If there are very many candidates, the walk passes over all connections instead.
+ * Indexes find them by a connection's or a channel's name, by a user, by a vhost, by an exchange, and by the scope's IDs. The
+ * readers of a stream have no index; a cheap test picks them from the connections of the vhost.
+ * If there are very many candidates, the walk passes over all connections instead.
  *
  * Thread: a request's, the sampler's, or the one for peers. Visitors run on the shards. */
 #ifndef WARREN_NODE_HTTP_STATS_CLIENT_WALK_H

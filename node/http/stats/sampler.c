@@ -68,7 +68,7 @@ static const struct family {
     {"channel ", MESSAGES, false, false},
     {"flow ", MESSAGES, false, false},
     {"reads of ", MESSAGES, false, false},
-    {"publishes of ", KIND(STAT_CONFIRM) | KIND(STAT_RETURN_UNROUTABLE) | KIND(STAT_DROP_UNROUTABLE), true, true},
+    {"publishes of ", KIND(STAT_PUBLISH) | KIND(STAT_CONFIRM) | KIND(STAT_RETURN_UNROUTABLE) | KIND(STAT_DROP_UNROUTABLE), true, true},
 };
 
 static const struct family *family_of(const char *key)

@@ -91,6 +91,7 @@ void stats_of_queue(struct stats *to, const struct queue_stat *from)
 void stats_add_to_vhost(struct stats *to, const struct queue_stat *from, bool is_stream)
 {
     stats_of_queue(to, from);
+    to->values[STAT_PUBLISH] -= from->counts.enqueued; /* See vhost_publishes.h. */
     if (!is_stream) return;
     to->values[STAT_MESSAGES] -= from->ready;
     to->values[STAT_READY] -= from->ready;

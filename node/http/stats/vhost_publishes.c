@@ -17,7 +17,7 @@ static void add(void *arg, struct slice vhost, const struct session_stats *count
     struct gathering *g = arg;
     char key[KEY_SIZE];
     struct stats stats = {0};
-    if (!counts->confirm && !counts->return_unroutable && !counts->drop_unroutable) return;
+    if (!counts->publish) return;
     stats_of_session(&stats, counts);
     snprintf(key, sizeof key, "publishes of vhost %.*s", SLICE_ARG(vhost));
     tallies_add(&g->tallies, key, vhost, &stats);
@@ -43,7 +43,7 @@ static void gather(void *arg)
 
 struct tallies vhost_publish_counts_here(const struct stat_query *query)
 {
-    struct gathering g = {query, {query->request, STAT_CONFIRM, STAT_DROP_UNROUTABLE + 1 - STAT_CONFIRM}};
+    struct gathering g = {query, {query->request, STAT_PUBLISH, STAT_DROP_UNROUTABLE + 1 - STAT_PUBLISH}};
     tallies_gather(&g.tallies, gather, &g);
     return g.tallies;
 }
@@ -54,7 +54,7 @@ void vhost_publishes_here(const struct stat_query *query, struct sink sink)
     struct tally tally;
     for (size_t cursor = 0; tallies_next(&tallies, &cursor, &tally);) {
         json_t *stats = json_object();
-        for (unsigned kind = STAT_CONFIRM; kind <= STAT_DROP_UNROUTABLE; kind++) json_put_stat(stats, kind, &tally.stats);
+        for (unsigned kind = STAT_PUBLISH; kind <= STAT_DROP_UNROUTABLE; kind++) json_put_stat(stats, kind, &tally.stats);
         sampler_details(query->http->sampler, tally.key, query->view, RANGE_MSG_RATES, stats);
         stat_row_put(sink, tally.detail, slice_str(""), stats);
     }

@@ -1,4 +1,4 @@
-/* The confirms and the unroutable messages of each vhost. Its queues know nothing of these, so they are summed over its
+/* The publishes, confirms and unroutable messages of each vhost. Its queues know only their copies, so these are summed over its
  * connections on all nodes, including the closed ones. Thread: a request's, the sampler's, or the one for peers. */
 #ifndef WARREN_NODE_HTTP_STATS_VHOST_PUBLISHES_H
 #define WARREN_NODE_HTTP_STATS_VHOST_PUBLISHES_H

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "node/protocols/common/client_selector.h"
+#include "node/queue/client/use_index.h"
 #include "node/queue/content/browse_page.h"
 
 struct queue_browser {
@@ -13,6 +14,7 @@ struct queue_browser {
     struct blob *page;
     struct reader rest; /* of the page */
     bool has_requested;
+    struct use use; /* No replica knows a browser, so listings find it by this. */
 };
 
 struct queue_browser *queue_browser_create(const struct publisher *publisher, const struct queue_record *queue,
@@ -31,6 +33,7 @@ struct queue_browser *queue_browser_create(const struct publisher *publisher, co
 void queue_browser_destroy(struct queue_browser *b)
 {
     if (!b) return;
+    use_end(&b->use);
     blob_unref(b->page);
     selector_destroy(b->selector);
     mem_free(b);
@@ -40,6 +43,7 @@ void queue_browser_start(struct queue_browser *b, uint32_t id)
 {
     const struct backend *backend = b->publisher->principal->backend;
     b->id = id;
+    if (backend->uses) backend->uses(backend->self, &b->use, b->queue);
     backend->stat(backend->self, b->publisher->channel, b->group, b->queue, NULL);
 }
 

@@ -9,6 +9,7 @@ void counts_close(struct counts *c)
     struct slice name;
     struct exchange_count *x;
     while ((x = map_str_next(&c->exchanges, &at, &name))) {
+        use_end(&x->use);
         map_u64_close(&x->places);
         mem_free(x->routed);
         mem_free(x);
@@ -27,7 +28,7 @@ static struct exchange_count *exchange_of(struct counts *c, struct slice name)
     if (x && slice_equal(slice_of(x->name, x->name_size), name)) return x;
     x = map_str_get(&c->exchanges, name);
     if (x || c->exchanges.count >= COUNTS_EXCHANGES_MAX) return c->last = x;
-    x = mem_zalloc(sizeof *x);
+    x = mem_zalloc(sizeof *x + name.size);
     x->name_size = (uint8_t)name.size;
     if (name.size) memcpy(x->name, name.data, name.size);
     x->number = (uint16_t)(c->exchanges.count + 1);
@@ -77,6 +78,8 @@ void counts_keep(struct counts *to, const struct counts *from)
     struct session_exchange_info info;
     for (size_t at = 0; counts_next_exchange(from, &at, &info);) {
         struct exchange_count *x = exchange_of(to, info.name);
+        struct exchange_count *source = map_str_get(&from->exchanges, info.name);
+        if (x) use_copy(&x->use, &source->use);
         for (size_t i = 0; x && i < sizeof info.counts / sizeof(uint64_t); i++)
             ((uint64_t *)&x->counts)[i] += ((const uint64_t *)&info.counts)[i];
         for (size_t i = 0; x && i < info.routed_count; i++) count_routed(x, info.routed[i].queue, info.routed[i].count);

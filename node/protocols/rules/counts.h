@@ -7,6 +7,7 @@
 
 #include "base/map.h"
 #include "node/queue/client/session.h"
+#include "node/queue/client/use_index.h"
 #include "router/route.h"
 
 enum {
@@ -20,9 +21,10 @@ struct exchange_count {
     struct session_routed *routed; /* one for each queue that got messages from it */
     size_t routed_count, routed_capacity, hint;
     struct map_u64 places; /* queue -> its struct session_routed's number + 1 */
+    struct use use;        /* It lists the session under the exchange. */
     uint16_t number;       /* from 1 */
     uint8_t name_size;
-    uint8_t name[255];
+    uint8_t name[];
 };
 
 struct counts {

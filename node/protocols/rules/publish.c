@@ -364,7 +364,12 @@ static uint16_t count_publish(struct publisher *publisher, const struct outgoing
     stats->routed += message->route->count;
     stats->body_bytes += size;
     stats->sizes[bucket]++;
-    return counts_published(publisher->counts, message->publish.content.exchange, message->route);
+    struct slice exchange = message->publish.content.exchange;
+    uint16_t number = counts_published(publisher->counts, exchange, message->route);
+    const struct backend *backend = publisher->principal->backend;
+    if (number && publisher->counts->last->counts.in == 1 && backend->uses)
+        backend->uses(backend->self, &publisher->counts->last->use, use_key_of_exchange(access_vhost(publisher->principal), exchange));
+    return number;
 }
 
 static void count_unroutable(struct publisher *publisher, uint16_t exchange, bool returned)

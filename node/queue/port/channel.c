@@ -710,6 +710,7 @@ static void backend_fill(struct backend *backend, struct broker_connection *c)
         .refused = backend_refused,
         .ignored = backend_ignored,
         .count_reads = backend_count_reads,
+        .uses = backend_uses,
         .channel_open = backend_channel_open,
         .channel_close = backend_channel_close,
         .lost = backend_lost,

@@ -105,6 +105,23 @@ void connection_index_follow_registry(struct broker *b)
     for (unsigned key = 0; key < CONNECTION_KEYS; key++) map_u64_close(&concerned.seen[key]);
 }
 
+/* An HTTP request has a session too, but nobody watches it, and no listing shows it. */
+static const struct session *listed_session(const struct broker_connection *c)
+{
+    return c && c->touched ? c->session : NULL;
+}
+
+void backend_uses(void *self, struct use *use, uint64_t key)
+{
+    struct broker_connection *c = self;
+    if (listed_session(c)) use_begin(use, &c->broker->ports->connection_index.uses, key, c->session);
+}
+
+bool session_search_by_use(const struct broker *b, uint64_t key, session_found *found, void *arg)
+{
+    return use_index_search(&b->ports->connection_index.uses, key, found, arg);
+}
+
 bool session_search_by_name(const struct broker *b, enum connection_key key, struct slice name, session_found *found, void *arg)
 {
     const uint64_t hashes[] = {hash_of(name), hash_of((struct slice){0})};
@@ -112,7 +129,7 @@ bool session_search_by_name(const struct broker *b, enum connection_key key, str
         struct list *list = map_u64_get(&b->ports->connection_index.lists[key], hashes[i]);
         if (!list) continue;
         LIST_FOR(list, at) {
-            const struct session *session = connection_at(at, key)->session;
+            const struct session *session = listed_session(connection_at(at, key));
             if (session && !found(arg, session)) return false;
         }
     }
@@ -122,11 +139,10 @@ bool session_search_by_name(const struct broker *b, enum connection_key key, str
 const struct session *session_search_by_port(const struct broker *b, uint64_t port)
 {
     const struct port *p = map_u64_get(&b->ports->by_id, port);
-    return p && p->channel ? p->channel->connection->session : NULL;
+    return p && p->channel ? listed_session(p->channel->connection) : NULL;
 }
 
 const struct session *session_search_by_owner(const struct broker *b, uint64_t token)
 {
-    const struct broker_connection *c = map_u64_get(&b->ports->owners, token);
-    return c ? c->session : NULL;
+    return listed_session(map_u64_get(&b->ports->owners, token));
 }

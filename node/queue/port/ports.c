@@ -65,6 +65,7 @@ void ports_close(struct broker *b)
     read_budget_close(b);
     delivery_budget_close(b);
     read_counts_close(b);
+    use_index_close(&ports->connection_index.uses);
     map_u64_close(&ports->by_id);
     map_u64_close(&ports->seen_moves);
     auth_destroy(ports->auth);

@@ -1,4 +1,5 @@
 /* Finds the sessions of a shard through its indexes, for listings. Sessions are borrowed until the shard's next step.
+ * Those of HTTP requests are never found, because they are not connections.
  *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_SESSION_SEARCH_H
@@ -6,10 +7,8 @@
 
 #include "node/queue/port/connection_index.h"
 
-struct session;
-
-/* Returns false to end the search. */
-typedef bool session_found(void *arg, const struct session *session);
+/* Like use_index_search(). */
+bool session_search_by_use(const struct broker *b, uint64_t key, session_found *found, void *arg);
 
 /* Calls `found` for the sessions of this user or vhost, for all that have not logged in yet, and perhaps for a few others.
  * Returns false if `found` has. */
