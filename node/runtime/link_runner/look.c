@@ -9,7 +9,6 @@
 #include "node/runtime/shard/link_hold.h"
 #include "node/sites/links/bridge/restored_links.h"
 #include "node/sites/links/federation/find.h"
-#include "node/sites/links/shovel/loop.h"
 #include "replication/sys/loop.h"
 #include "router/members.h"
 #include "router/site.h"
@@ -50,15 +49,6 @@ static void release_abandoned(struct plan *tasks)
         if (sources_task_is_abandoned(&tasks->items[i])) tasks->items[i].hold = NULL;
 }
 
-/* An older version may have stored such a shovel, or a later binding may have closed the loop. */
-static void hold_looping_shovels(struct plan *p, struct topology *t)
-{
-    for (size_t i = 0; i < p->count; i++) {
-        struct plan_item *item = &p->items[i];
-        if (!item->hold && plan_is_shovel(item)) item->hold = shovel_loop_reason(t, slice_str(item->text), item->queue);
-    }
-}
-
 static void make_plans(struct runner *r, struct topology *t)
 {
     cluster_identity_read(t, r->settings->session.cluster_name, &r->cluster);
@@ -74,8 +64,7 @@ static void make_plans(struct runner *r, struct topology *t)
     progress_load(&r->fixed, t);
     sources_name_queues(&r->dynamic, r->cluster.id);
     sources_name_queues(&r->fixed, r->cluster.id);
-    hold_looping_shovels(&r->dynamic, t);
-    hold_looping_shovels(&r->fixed, t);
+    shovel_loops_hold(r, t);
     r->statics_listed = static_shovels_read(t, r->settings->node, &r->fixed);
     sources_read(&r->sources, t);
     plan_close(&r->cleanup_tasks);

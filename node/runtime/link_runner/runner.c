@@ -14,7 +14,6 @@
 #include "node/runtime/shard/socket_memory.h"
 #include "node/runtime/shard/thread_memory.h"
 #include "node/sites/links/shovel/definition.h"
-#include "node/sites/links/shovel/loop.h"
 #include "node/system/logger/logger.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/loop_thread.h"
@@ -324,24 +323,6 @@ int runner_check_parameter(const char *component, const char *name, struct slice
     return code;
 }
 
-struct loop_check {
-    struct slice definition;
-    const char *reason;
-};
-
-static void check_loop(struct shard *s, void *arg)
-{
-    struct loop_check *check = arg;
-    check->reason = shovel_loop_reason(broker_topology(shard_broker(s)), check->definition, NULL);
-}
-
-int runner_check_shovel_loop(struct runner *r, struct slice value, struct err *err)
-{
-    struct loop_check check = {.definition = value};
-    shard_call_any(node_shard(r->node, 0), check_loop, &check);
-    return check.reason ? (int)err_set(err, ERR_INVALID, "%s", check.reason) : 0;
-}
-
 /* --- the look around --- */
 
 static void on_look(void *self)
@@ -477,6 +458,7 @@ void runner_close(struct runner *r)
     block_file_close(r->budget.store);
     plan_close(&r->fixed);
     plan_close(&r->dynamic);
+    shovel_loops_close(&r->shovel_definitions);
     plan_close(&r->restarts);
     plan_close(&r->cleanup_tasks);
     sources_close(&r->sources);

@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 
+#include "base/map.h"
 #include "node/runtime/link_runner/former_links.h"
 #include "node/runtime/link_runner/runner.h"
 #include "node/runtime/link_runner/sources.h"
@@ -43,6 +44,7 @@ struct runner {
     uint64_t nodes, nodes_since_ms; /* the result of look_around(), and when it last changed */
     struct plan fixed;   /* static shovels */
     struct plan dynamic; /* of the versions below */
+    struct map_u64 shovel_definitions; /* for shovel_loops.c, so that it parses only the shovels that have changed */
     uint64_t registry_version, topology_version;
     uint64_t *replicas;  /* by group: the nodes that hold one, as bits */
     bool bindings_stale; /* exchange links are to be told their bindings */
@@ -90,6 +92,11 @@ bool look_store(struct runner *r, const char *name, const char *value);
 bool look_catch_up(struct runner *r);
 bool look_is_deleted(struct runner *r, const struct plan_item *link); /* See federation_is_deleted(). */
 void look_for_bindings(struct runner *r); /* tells exchange links, if there is news */
+
+/* shovel_loops.c */
+/* Holds the planned shovels that loop. An older version may have stored one, or a later binding may have closed the loop. */
+void shovel_loops_hold(struct runner *r, struct topology *t);
+void shovel_loops_close(struct map_u64 *definitions);
 
 /* queue_watch.c */
 void queue_watch_update(struct runner *r); /* Call after links have started or stopped. */

@@ -2,8 +2,6 @@
 
 #include <strings.h>
 
-#include "node/sites/links/shovel/definition.h"
-#include "router/json.h"
 #include "router/queue_bindings.h"
 #include "router/route.h"
 
@@ -16,7 +14,8 @@ static bool is_same(const char *a, const char *b)
 
 static bool is_same_vhost(const struct client_uri *a, const struct client_uri *b)
 {
-    return is_same(a->vhost, b->vhost) && strcasecmp(a->host, b->host) == 0 && (a->local || a->port == b->port);
+    bool is_same_broker = (a->local && b->local) || (strcasecmp(a->host, b->host) == 0 && a->port == b->port);
+    return is_same_broker && is_same(a->vhost, b->vhost);
 }
 
 /* Returns the name of the queue at one end, or NULL. An AMQP 1.0 address that is no queue's stands for itself. */
@@ -78,23 +77,16 @@ static const char *loop_of_bindings(struct topology *t, const char *vhost, const
                         : NULL;
 }
 
-const char *shovel_loop_reason(struct topology *t, struct slice definition, const char *exchange_queue)
+const char *shovel_loop_reason(struct topology *t, const struct shovel_definition *d, const char *exchange_queue)
 {
-    struct shovel_definition d;
-    struct err err;
     const char *reason = NULL;
-    json_t *value = json_of(definition, &err);
-    bool is_valid = value && !shovel_definition_read(&d, "", value, &err);
-    json_decref(value);
-    if (!is_valid) return NULL;
-    for (size_t i = 0; i < d.src_uris.count; i++) {
-        const struct client_uri *uri = &d.src_uris.uris[i];
-        for (size_t k = 0; k < d.dest_uris.count && !reason; k++) {
-            if (!is_same_vhost(uri, &d.dest_uris.uris[k])) continue;
-            reason = loop_of_names(&d);
-            if (!reason && uri->local) reason = loop_of_bindings(t, uri->vhost, &d, exchange_queue);
+    for (size_t i = 0; i < d->src_uris.count; i++) {
+        const struct client_uri *uri = &d->src_uris.uris[i];
+        for (size_t k = 0; k < d->dest_uris.count && !reason; k++) {
+            if (!is_same_vhost(uri, &d->dest_uris.uris[k])) continue;
+            reason = loop_of_names(d);
+            if (!reason && uri->local) reason = loop_of_bindings(t, uri->vhost, d, exchange_queue);
         }
     }
-    shovel_definition_close(&d);
     return reason;
 }
