@@ -22,10 +22,13 @@ def test_looping_shovels_are_refused():
         api.put("/queues/%2F/q", {"durable": True})
         for exchange, key in ("amq.direct", "k"), ("amq.topic", "a.*"), ("amq.fanout", ""):
             api.post(f"/bindings/%2F/e/{exchange}/q/q", {"routing_key": key}, expect=201)
-        remote = "amqp://127.0.0.1:1"
+        remote, port = "amqp://127.0.0.1:1", cluster.nodes[0].amqp_port
         for value in (shovel(src_queue="q"), shovel(src_queue="q", dest_queue=""), shovel(src_queue="q", dest_queue="q"),
                       shovel(src_queue="q", dest_queue="q", dest_uri=[remote, "amqp:///%2F"]),
                       shovel(src_queue="q", src_uri=remote, dest_uri=remote),
+                      shovel(src_queue="q", dest_queue="q", dest_uri=f"amqp://localhost:{port}"),
+                      shovel(src_queue="q", src_uri=f"amqp://localhost:{port}", dest_uri=f"amqp://127.0.0.1:{port}/%2F"),
+                      shovel(src_queue="q", src_uri=f"amqp://127.0.0.1:{port}", dest_exchange="amq.fanout"),
                       shovel(src_queue="q", dest_exchange="", dest_exchange_key="q"),
                       shovel(src_queue="q", dest_protocol="amqp10", dest_address="/queues/q"),
                       shovel(src_queue="q", dest_exchange="amq.direct"), shovel(src_queue="q", dest_exchange="amq.topic"),
@@ -38,6 +41,7 @@ def test_looping_shovels_are_refused():
             assert LOOPS in api.post("/definitions", file, expect=400).json["reason"], value
         assert api.get("/parameters") == []
         for value in (shovel(src_queue="q", dest_uri="amqp:///other"), shovel(src_queue="q", dest_queue="q", dest_uri=remote),
+                      shovel(src_queue="q", dest_queue="q", dest_uri=f"amqp://localhost:{port}/other"),
                       shovel(src_queue="q", dest_exchange=""), shovel(src_queue="q", dest_exchange="amq.headers"),
                       shovel(src_queue="q", dest_exchange="amq.direct", dest_exchange_key="other"),
                       shovel(src_exchange="amq.direct", src_exchange_key="k", dest_queue="q"),
@@ -100,3 +104,4 @@ def test_a_move_counts_what_waits():
         reply = api.post("/queues/%2F/source/actions", {"action": "move", "to": "small"}).json
         assert (reply["moved"], reply["waiting"], reply["next"]) == (100, 93, None)
         assert (api.get("/queues/%2F/source")["messages_dlx"], api.get("/queues/%2F/small")["messages"]) == (93, 7)
+        assert api.get("/overview")["queue_totals"]["messages_dlx"] == 93

@@ -170,6 +170,7 @@ static void put_stats(json_t *o, struct http *h, const struct totals *t, const s
     json_put_stat(queues, STAT_READY, &stats);
     json_put_stat(queues, STAT_UNACKED, &stats);
     sampler_details(h->sampler, "node", v, RANGE_LENGTHS, queues);
+    if (t->queue.dead_letters_pending) json_put(queues, "messages_dlx", json_number(t->queue.dead_letters_pending));
     json_put(o, "queue_totals", queues);
 }
 

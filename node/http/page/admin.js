@@ -7,6 +7,7 @@ import {count, facts, h, plain, tags} from "./dom.js";
 import {addForm, editButton, rowButtons} from "./editor.js";
 import {vhostNames} from "./exchanges.js";
 import {form} from "./forms.js";
+import {totalOf} from "./log.js";
 import {policies} from "./policies.js";
 import {table} from "./table.js";
 import {users} from "./users.js";
@@ -38,11 +39,11 @@ const VHOST = {
     body: ({description, tags: words, type}) => ({description, tags: words, default_queue_type: type || "undefined"}),
     async effects({name}) {
         const [queues, open] = await Promise.all([
-            lookUp(`${path("queues", name)}?columns=messages`),
+            lookUp(`${path("queues", name)}?columns=messages,messages_dlx`),
             lookUp(`${path("vhosts", name, "connections")}?columns=user`),
         ]);
         const isCounted = queues?.every(q => typeof q.messages === "number");
-        const messages = isCounted ? counted(queues.reduce((sum, q) => sum + q.messages, 0), "message") : "an unknown number of messages";
+        const messages = isCounted ? counted(queues.reduce((sum, q) => sum + totalOf(q), 0), "message") : "an unknown number of messages";
         const names = someOf((open ?? []).map(connection => connection.user));
         return [
             `This deletes ${queues ? counted(queues.length, "queue") : "all its queues"} with ${messages}, and its exchanges, policies and permissions.`,
@@ -59,7 +60,7 @@ async function vhosts(context, [name]) {
             {title: "Name", name: true, cell: v => v.name},
             {title: "Description", cell: v => v.description ?? ""},
             {title: "Tags", cell: v => tags(v.tags ?? [])},
-            {title: "Default queue type", cell: v => v.default_queue_type ?? ""},
+            {title: "Default queue type", cell: v => VHOST.show(v).type},
             {title: "Ready", number: true, cell: v => count(v.omitted_queues ? null : v.messages_ready)},
             {title: "Unacked", number: true, cell: v => count(v.omitted_queues ? null : v.messages_unacknowledged)},
             {

@@ -235,6 +235,11 @@ async function start() {
 document.addEventListener("changed", () => draw(true));
 document.addEventListener("visibilitychange", refresh);
 window.addEventListener("hashchange", () => {
+    // A filter reports its unsent text when it loses the cursor. After "Back", that would become the state of the other view.
+    const ignore = event => event.stopPropagation();
+    document.addEventListener("change", ignore, true);
+    if (place("main").contains(document.activeElement)) document.activeElement.blur();
+    document.removeEventListener("change", ignore, true);
     shown = null;
     if (me && signedIn()) draw(true);
 });

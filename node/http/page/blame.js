@@ -3,7 +3,7 @@ import {ForbiddenList, tryGet} from "./api.js";
 import {bytes, count, h, rate} from "./dom.js";
 import {table} from "./table.js";
 import {queueLink} from "./exchanges.js";
-import {isLog} from "./log.js";
+import {isLog, totalOf} from "./log.js";
 
 const SHOWN = 6;
 const PAGE_SIZE_MAX = 500;
@@ -14,7 +14,7 @@ const worst = (list, sort, columns, size = SHOWN) =>
     tryGet(`${list}?page=1&page_size=${size}&sort=${sort}&sort_reverse=true&columns=${columns}`, {items: []});
 
 /** A stream retains messages whether or not they were read, so only a consumer's lag is a backlog. */
-const backlog = q => (isLog(q) ? (q.max_offset_lag ?? 0) : q.messages);
+const backlog = q => (isLog(q) ? (q.max_offset_lag ?? 0) : totalOf(q));
 
 /** Long streams must not push the queues out of the list. */
 async function candidates(sort, columns) {
@@ -27,16 +27,18 @@ function reasons(q) {
     const growth = q.messages_details?.rate ?? 0;
     return [
         q.messages && !q.consumers && ["bad", "no consumers"],
+        q.messages_dlx > 0 && ["warn", `${count(q.messages_dlx)} waiting for another queue`],
         growth >= GROWS && ["warn", `growing by ${rate(q.messages_details)}`],
         growth <= -GROWS && ["good", `shrinking by ${rate({rate: -growth})}`],
         q.messages_unacknowledged > WAITS && ["warn", `${count(q.messages_unacknowledged)} unacked`],
     ].filter(Boolean);
 }
 
-/** The longest queues, and those that grow fastest, in one list. */
-export async function queuesToBlame() {
-    const columns = "vhost,name,type,max_offset_lag,messages,messages_unacknowledged,consumers,messages_details.rate";
-    const found = await Promise.all([candidates("messages", columns), candidates("messages_details.rate", columns)]);
+/** The longest queues, those that grow fastest, and those whose messages wait for another queue, in one list. */
+export async function queuesToBlame(areSomeWaiting) {
+    const columns = "vhost,name,type,max_offset_lag,messages,messages_dlx,messages_unacknowledged,consumers,messages_details.rate";
+    const orders = ["messages", "messages_details.rate", areSomeWaiting && "messages_dlx"].filter(Boolean);
+    const found = await Promise.all(orders.map(sort => candidates(sort, columns)));
     if (found[0].items instanceof ForbiddenList) return table(found[0].items, []);
     const byName = new Map(found.flatMap(answer => answer.items).map(q => [`${q.vhost}\n${q.name}`, q]));
     const rows = [...byName.values()]

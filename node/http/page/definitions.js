@@ -63,27 +63,55 @@ async function readText(file) {
     }
 }
 
+/** Returns a text that is the same for equal values, in whatever order their members are. */
+const canonical = value => formatJson(ordered(value));
+
+function ordered(value) {
+    if (typeof value !== "object" || value === null) return value;
+    return Array.isArray(value) ? value.map(ordered) : Object.fromEntries(Object.keys(value).sort().map(name => [name, ordered(value[name])]));
+}
+
+/** Returns the names of the members that differ. An import also resets those that an entry lacks, unless it never replaces it. */
+function differences(entry, stored, isKept) {
+    const withType = ({arguments: given, ...rest}) => ({...rest, arguments: {"x-queue-type": stored.arguments?.["x-queue-type"], ...given}});
+    const [one, other] = isKept ? [withType(entry), withType(stored)] : [entry, stored];
+    const names = Object.keys(isKept ? one : {...one, ...other}).filter(name => !isKept || name in other);
+    return names.filter(name => canonical(one[name]) !== canonical(other[name]));
+}
+
 function planRows(wanted, present, leftOut) {
     const rows = Object.entries(SECTIONS).map(([section, members]) => {
-        const key = entry => formatJson([entry.vhost, ...members.map(member => entry[member] ?? (member === "arguments" ? {} : ""))]);
-        const label = entry => `${entry.name ?? entry.user ?? `${entry.source} → ${entry.destination}`}${entry.vhost ? ` in ${entry.vhost}` : ""}`;
-        const existing = new Set((present[section] ?? []).map(key));
+        const key = entry => canonical([entry.vhost, ...members.map(member => entry[member] ?? (member === "arguments" ? {} : ""))]);
+        const existing = new Map((present[section] ?? []).map(entry => [key(entry), entry]));
         const skipped = new Set(leftOut.filter(entry => entry.kind === section).map(key));
-        const entries = (wanted[section] ?? []).filter(entry => !skipped.has(key(entry)));
-        const [old, added] = [true, false].map(exists => entries.filter(entry => existing.has(key(entry)) === exists).map(label));
         const isKept = NEVER_REPLACED.includes(section);
-        return {section: section.replace("_", " "), added, replaced: isKept ? [] : old, kept: isKept ? old : []};
+        const row = {section: section.replace("_", " "), added: [], replaced: [], kept: [], same: []};
+        for (const entry of (wanted[section] ?? []).filter(one => !skipped.has(key(one)))) {
+            const stored = existing.get(key(entry));
+            const differing = stored ? differences(entry, stored, isKept) : [];
+            const list = !stored ? row.added : !differing.length ? row.same : isKept ? row.kept : row.replaced;
+            list.push(differing.length ? `${labelOf(entry)} (${differing.join(", ")})` : labelOf(entry));
+        }
+        return row;
     });
-    return rows.filter(row => row.added.length + row.replaced.length + row.kept.length);
+    return rows.filter(row => row.added.length + row.replaced.length + row.kept.length + row.same.length);
 }
+
+function labelOf({name, user, exchange, source, destination, vhost}) {
+    return [name ?? user ?? `${source} → ${destination}`, exchange && `on ${exchange}`, vhost && `in ${vhost}`].filter(Boolean).join(" ");
+}
+
+const keptSentences = rows =>
+    rows.filter(row => row.kept.length).map(row => `These ${row.section} differ from the file, and stay as they are: ${someOf(row.kept)}.`);
 
 function planView(fileName, rows, leftOut) {
     const cell = names => (names.length ? `${count(names.length)}: ${someOf(names)}` : "");
     const columns = [
         {title: "Section", cell: row => row.section},
         {title: "New", name: true, cell: row => cell(row.added)},
-        {title: "Existing, overwritten", name: true, cell: row => cell(row.replaced)},
-        {title: "Existing, left as they are", name: true, cell: row => cell(row.kept)},
+        {title: "Different, overwritten", name: true, cell: row => cell(row.replaced)},
+        {title: "Different, left as they are", name: true, cell: row => cell(row.kept)},
+        {title: "Identical", number: true, cell: row => count(row.same.length)},
     ];
     return [
         h("p", {}, `The dry run of ${fileName} has passed. Nothing has changed yet, and the import deletes nothing.`),
@@ -95,10 +123,10 @@ function planView(fileName, rows, leftOut) {
 async function carryOut(fileName, text, rows, plan) {
     const added = rows.reduce((sum, row) => sum + row.added.length, 0);
     const overwritten = rows.filter(row => row.replaced.length).map(row => `It overwrites these ${row.section}: ${someOf(row.replaced)}.`);
-    ask(`Import ${fileName} into this cluster`, null, `It adds ${counted(added, "definition")}.`, overwritten);
+    ask(`Import ${fileName} into this cluster`, null, `It adds ${counted(added, "definition")}.`, overwritten, keptSentences(rows));
     try {
         await call("POST", "definitions", text);
-        put(plan, h("div", {className: "said good"}, "Definitions imported."));
+        put(plan, h("div", {className: "said good"}, "Definitions imported."), keptSentences(rows).map(text => h("p", {className: "warn"}, text)));
     } catch (error) {
         put(plan, h("div", {className: "said bad"}, error.message));
     }

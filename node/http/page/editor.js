@@ -9,6 +9,7 @@
 //   place(key)           the API path of the object. `removalPlace(key)` is that for deleting it, if it differs.
 //   show(stored)         the values of `keys` and `fields` for an object of the list
 //   body(values, stored) the request that saves the values. `stored` is the object whose other members must stay, if any.
+//   asSaved(values)      optional: what show() returns once the values are saved, if that differs from them
 //   describe(key)        optional: "the limit max-queues of anna"
 //   effects(key)         optional: sentences about what deleting the object affects
 //   confirm(values, stored), saved(values), note   optional: a further question, the reply after saving, and a warning for edits
@@ -56,7 +57,7 @@ export function addForm(kind, title, word) {
         if (!stored) return save(kind, typed);
         const before = kind.show(stored);
         const values = {...typed, ...pick(fields.filter(field => field.keepsIfEmpty && !typed[field.name]), before)};
-        ask(`Overwrite ${describe(kind, values)}`, vhostOf(values), "It exists already.", changes(fields, before, values), kind.note);
+        ask(`Overwrite ${describe(kind, values)}`, vhostOf(values), "It exists already.", changes(fields, before, kind.asSaved?.(values) ?? values), kind.note);
         return save(kind, values, stored);
     });
 }

@@ -35,6 +35,7 @@ const REWRITES = [
     [/no policy provided/g, "The policy needs at least one key in its definition"],
     [/ should be (a list of maps|a map|binary|boolean|list)\b/g, (all, kind) => ` should be ${KINDS[kind]}`],
     [/ should be regular expression but is /g, " is not a valid regular expression: "],
+    [/: \{"([^"]*)",(\d+)\}/g, ": $1 at position $2"],
     [/" not a valid URI/g, '" is not a valid URI'],
     [/, actually was /g, ", but is "],
     [/one of \[(.*?)\]/g, (all, list) => `one of ${list.replaceAll(",", ", ")}`],

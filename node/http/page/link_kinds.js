@@ -66,6 +66,7 @@ const linkKind = (component, fields, hint, vhosts) => ({
     place: ({vhost, name}) => path("parameters", component, vhost, name),
     show: stored => show(fields, stored),
     body: (values, stored) => body(fields, values, stored),
+    asSaved: values => show(fields, {...values, ...body(fields, values)}),
 });
 
 export const shovelKind = vhosts => ({

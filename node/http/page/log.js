@@ -10,6 +10,9 @@ import {readInteger} from "./values.js";
 
 export const isLog = q => q.type === "stream";
 
+/** Returns all messages that a queue or stream holds. The API's `messages` omits those that wait for another queue. */
+export const totalOf = q => (typeof q.messages === "number" ? q.messages + (q.messages_dlx ?? 0) : undefined);
+
 const age = milliseconds => (milliseconds ? duration(Date.now() - milliseconds) : "–");
 
 export const behind = lag => (lag ? h("span", {className: "warn"}, count(lag)) : h("span", {className: "good"}, "0"));

@@ -25,6 +25,7 @@ function totals(o) {
         {className: "cards"},
         card("ready", count(q.messages_ready)),
         card("unacked", count(q.messages_unacknowledged)),
+        q.messages_dlx > 0 && card("waiting for another queue", count(q.messages_dlx), "moved or dead-lettered"),
         card("published", rate(m.publish_details) || "–"),
         card("delivered", rate(m.deliver_get_details) || "–"),
         card("connections", count(t.connections)),
@@ -159,7 +160,7 @@ export async function overview(parts, context) {
     const [{span, nodes: samples}, nodes, queues, connections, site, archive] = await Promise.all([
         past,
         tryGet("nodes", []),
-        queuesToBlame(),
+        queuesToBlame(context.overview.queue_totals?.messages_dlx > 0),
         connectionsToBlame(),
         siteStatus(),
         archiveStatus(),

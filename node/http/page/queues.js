@@ -12,7 +12,7 @@ import {getForm} from "./get.js";
 import {timeChart} from "./chart.js";
 import {events, perSecond, rangePicker, withHistory} from "./history.js";
 import {discardedCard, removals} from "./ledger.js";
-import {behind, isLog, logCards, logReaders, readForm} from "./log.js";
+import {behind, isLog, logCards, logReaders, readForm, totalOf} from "./log.js";
 import {moveForm, purgeButton, unparkForm} from "./move.js";
 import {nodeLink} from "./node.js";
 import {paged} from "./paging.js";
@@ -65,7 +65,7 @@ const COLUMNS = [
     {title: "State", sort: "state", cell: state},
     {title: "Ready", sort: "messages_ready", number: true, cell: q => count(ifKnown(q, q.messages_ready))},
     {title: "Unacked", sort: "messages_unacknowledged", number: true, cell: q => count(ifKnown(q, q.messages_unacknowledged))},
-    {title: "Total", sort: "messages", number: true, cell: q => count(ifKnown(q, q.messages))},
+    {title: "Total", sort: "messages", number: true, cell: q => count(ifKnown(q, totalOf(q)))},
     {title: "Growth", sort: "messages_details.rate", number: true, cell: growth},
     {title: "Consumers", sort: "consumers", number: true, cell: q => count(ifKnown(q, q.consumers))},
     {title: "Offset lag", sort: "max_offset_lag", number: true, cell: q => (isLog(q) ? behind(q.max_offset_lag) : "")},
@@ -236,7 +236,7 @@ export async function queue([vhost, name], context) {
     const permits = await checkPermissions(vhost, [...resourceChecks("queue", name), ["write", "exchange", ""], ...bindings.flatMap(bindingChecks)]);
     const offers = offeredActions(q, context.may, permits);
     return [
-        h("div", {className: "title"}, h("h1", {}, `Queue ${q.name}`), rangePicker(context, "basic")),
+        h("div", {className: "title"}, h("h1", {}, `Queue ${q.name}`), h("span", {className: "quiet place"}, `in virtual host ${q.vhost}`), rangePicker(context, "basic")),
         h(
             "div",
             {className: "cards"},
@@ -245,7 +245,7 @@ export async function queue([vhost, name], context) {
                 : [
                       card("ready", count(ifKnown(q, q.messages_ready))),
                       card("unacked", count(ifKnown(q, q.messages_unacknowledged))),
-                      card("total", count(ifKnown(q, q.messages))),
+                      card("total", count(ifKnown(q, totalOf(q)))),
                       q.messages_delayed > 0 && card("waiting for a retry", count(q.messages_delayed)),
                       q.messages_dlx > 0 && card("waiting for another queue", count(q.messages_dlx), "moved or dead-lettered"),
                       card("size", bytes(ifKnown(q, q.message_bytes))),

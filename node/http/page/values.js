@@ -42,9 +42,9 @@ export function readArguments(text, isText = () => false) {
 /** Like readArguments(), for the settings of a queue, exchange, policy or link. A queue's name is text, even if it is 4711. */
 export const readSettings = text => readArguments(text, name => NAMING_SETTING.test(name));
 
-/** Returns the lines from which readArguments() makes this object. */
+/** Returns the lines from which readArguments() makes this object. They are sorted, so that equal objects have equal texts. */
 export const writeArguments = object =>
-    Object.entries(object ?? {}).map(([name, value]) => `${name}=${writeValue(value)}`).join("\n");
+    Object.keys(object ?? {}).sort().map(name => `${name}=${writeValue(object[name])}`).join("\n");
 
 /** Returns the integer in the field `label`, or undefined if the field is empty. */
 export function readInteger(text, label) {

@@ -153,6 +153,7 @@ def find_screens(tour):
         header = {"/": "sales", "sales": "/"}[vhost] if is_object else vhost
         screens[sort] = (f"{address.partition('?')[0]}?vhost={urllib.parse.quote(header, safe='')}", vhost)
         visit(tour, screens[sort][0])
+        assert not re.search(r"undefined|NaN|\[object", script(tour, "return document.querySelector('main').textContent")), address
         queue += script(tour, "return [...document.querySelectorAll('a[href^=\"#/\"]')].map(link => link.getAttribute('href'))")
     assert len(screens) > 20, screens
     return list(screens.values())
@@ -230,6 +231,7 @@ def check_form(tour, title, fields, vhost):
     if changes and changes[0]["method"] == "PUT" and title not in NOT_OVERWRITING:
         again = submit(tour, title, values, is_yes=False)
         assert not again["changes"] and "exists already" in again["asked"][0], (title, again)
+        assert "→" not in again["asked"][0], f"the same values are shown as a change: {again['asked']}"
 
 
 def check_forms(tour, screens):
@@ -325,6 +327,16 @@ def check_mouse(tour):
     assert script(tour, "await probe.settle(); return probe.sent.filter(request => !request.isRead).length") == 1
 
 
+def check_unsent_filter(tour):
+    """Text that was typed into a filter does not filter the view to which Back returns."""
+    for address in "#/exchanges?vhost=%2F", "#/queues?vhost=sales":
+        visit(tour, address)
+    tour.browser.find_element("name", "filter").send_keys("unsent")
+    tour.browser.back()
+    tour.shows("amq.direct")
+    assert tour.browser.current_url.endswith("#/exchanges?vhost=%2F"), tour.browser.current_url
+
+
 def forms(tour):
     tour.browser.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Tokyo"})
     # Without the refresh timer, only the script's own actions make requests.
@@ -340,6 +352,7 @@ def forms(tour):
     check_forms(tour, screens)
     check_partial_changes(tour)
     check_mouse(tour)
+    check_unsent_filter(tour)
 
 
 if __name__ == "__main__":

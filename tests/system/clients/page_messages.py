@@ -97,6 +97,11 @@ def moving(tour):
     assert "Refused" in submit(tour, PUBLISH, key="small")["text"]
     visit(tour, "#/queues")
     tour.shows("93 waiting for another queue")
+    assert "93" in texts(tour, "td[data-title=Total]")
+    visit(tour, "#/overview")
+    assert "93waiting for another queue" in "".join(texts(tour, ".card")) and "source" in texts(tour, "td[data-title=Queue] a")
+    visit(tour, "#/admin/vhosts/sales")
+    assert "with 5,120 messages" in press(tour, "Delete", False)["asked"][0]
 
     open_form(tour, "#/queue/sales/long", MOVE)
     script(tour, """probe.reset(true, false); const form = probe.form(given[0]);
@@ -148,10 +153,21 @@ def importing(tour):
     assert "is not a JSON file" in plan(tour, b"{") and not texts(tour, ".plan button")
     assert "1: orders in sales" in plan(tour, exported.decode().encode("utf-16"))
     result = press(tour, "Import", False)
-    assert "adds 2 definitions" in result["asked"][0] and "users: guest" in result["asked"][0] and not result["changes"], result
+    assert "adds 2 definitions" in result["asked"][0] and "overwrites" not in result["asked"][0] and not result["changes"], result
     assert len(press(tour, "Import")["changes"]) == 1
     tour.shows("Definitions imported.")
     assert [binding["arguments"] for binding in api("bindings/sales/e/amq.match/q/orders")] == [{"id": BIG}]
+
+    changed = json.loads(exported)
+    changed["users"][0]["tags"].append("monitoring")
+    del changed["vhosts"][0]["description"]
+    next(queue for queue in changed["queues"] if queue["name"] == "small")["arguments"]["x-max-length"] = 99
+    plan(tour, json.dumps(changed, sort_keys=True).encode())
+    question = press(tour, "Import")["asked"][0]
+    kept = "These queues differ from the file, and stay as they are: small in sales (arguments)."
+    assert all(text in question for text in ("adds 0", "users: guest (tags).", "vhosts: / (description).", kept)), question
+    tour.shows("Definitions imported.", kept)
+    assert api("queues/sales/small")["arguments"]["x-max-length"] == 7 and "monitoring" in api("users/guest")["tags"]
 
 
 def refusals():
@@ -188,6 +204,8 @@ def refusals():
     yield "POST", "exchanges/sales/missing/publish", message, "No exchange"
     yield "POST", "queues/sales/log/get", {"count": 1, "encoding": "auto", "ackmode": "ack_requeue_true", "offset": "a"}, "an offset"
     yield "PUT", "permissions/sales/nobody", {"configure": "", "write": "", "read": ""}, "does not exist"
+    yield "PUT", "permissions/sales/guest", {"configure": "(", "write": "", "read": ""}, "parenthesis at position"
+    yield "PUT", "topic-permissions/sales/guest", {"exchange": "a", "write": "(", "read": ""}, "parenthesis at position"
     yield "PUT", "users/new", {"password": "a"}, "tags"
     yield "PUT", "users/new", {"password_hash": "!", "tags": ""}, "Base64"
     yield "PUT", "vhosts/new", {"default_queue_type": "a"}, '"quorum"'
