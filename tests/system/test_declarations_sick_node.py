@@ -158,21 +158,25 @@ def test_routing_without_the_meta_group():
 
 @pytest.mark.timed
 def test_api_waits_once():
-    """The HTTP API waits a second for a frozen node, and then not at all. It says that the node's figures are missing"""
+    """The HTTP API waits a second for a frozen node, and then not at all. The overview names it, and still has its totals"""
     with kit.cluster() as cluster:
         node = meta_leader(cluster)
-        sick = kit.others(cluster, node)[0]
+        publisher = kit.connect(node)
+        queue, sick = kit.queue_led_by(cluster, publisher, "q", kit.others(cluster, node))
         client = kit.connect(sick)
-        kit.declare(client, "q")
+        kit.publish(publisher, queue, kit.numbered(3))
+        assert kit.queue_facts(node, queue)["messages"] == 3
         with frozen(sick):
             began = time.monotonic()
             overview = node.get_json("/api/overview")
             kit.check_duration("the first request", time.monotonic() - began, 1.5)
             assert overview["omitted_nodes"] == [sick.name]
-            assert (overview["queue_totals"], overview["object_totals"].get("connections")) == ({}, None)
+            assert (overview["queue_totals"]["messages"], overview["object_totals"]["connections"]) == (3, 1)
+            assert overview["message_stats"]["publish"] == 3 and overview["churn_rates"]["connection_created"]
             began = time.monotonic()
             for path in "overview", "queues", "nodes", "connections", "exchanges", "vhosts", "health/checks/alarms":
                 node.get_json(f"/api/{path}")
             kit.check_duration("the later requests", time.monotonic() - began, 0.9)
             assert f"did not respond: {sick.name}" in warrenctl(node, "list_queues")
-        kit.wait_for("the node's figures", lambda: node.get_json("/api/overview")["object_totals"].get("connections") == 1)
+        kit.wait_for("the node's figures", lambda: node.get_json("/api/overview")["object_totals"]["connections"] == 2)
+        client.close()

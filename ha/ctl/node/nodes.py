@@ -133,7 +133,7 @@ def status_data(call):
             "release_series_support_status": overview.get("release_series_support_status", "supported"),
             "run_queue": node.get("run_queue", 0), "tags": overview.get("node_tags") or {},
             "totals": {"virtual_host_count": None if vhosts is None else len(vhosts),
-                       "connection_count": totals.get("connections", None if totals else 0), "queue_count": totals.get("queues", 0)},
+                       "connection_count": totals.get("connections", 0), "queue_count": totals.get("queues", 0)},
             "integrity": node.get("integrity"),
             "uptime": node.get("uptime", 0) // 1000,
             **{name: node.get(name) for name in ("warren_version", "warren_commit", "warren_level")},
@@ -161,7 +161,7 @@ def unit_of(call):
 def status_text(call, data):
     unit, files = unit_of(call), data["file_descriptors"]
     total = facts.total_memory({"mem_used": data["mem_used"]}, data["memory"])
-    vhosts, connections = data["totals"]["virtual_host_count"], data["totals"]["connection_count"]
+    vhosts = data["totals"]["virtual_host_count"]
     sections = [
         ("Runtime", [f"OS PID: {data['pid']}", f"OS: {data['os']}", f"Uptime (seconds): {data['uptime']}",
                      f"Is under maintenance?: {'true' if data['is_under_maintenance'] else 'false'}",
@@ -184,7 +184,7 @@ def status_text(call, data):
         ("Free Disk Space", [f"Low free disk space watermark: {facts.in_unit(data['disk_free_limit'] or 0, unit)}",
                              f"Free disk space: {facts.in_unit(data['disk_free'] or 0, unit)}"]),
         ("Data integrity", integrity_lines(data["integrity"])),
-        ("Totals", [f"Connection count: {'unknown' if connections is None else connections}",
+        ("Totals", [f"Connection count: {data['totals']['connection_count']}",
                     f"Queue count: {data['totals']['queue_count']}",
                     f"Virtual host count: {'unknown' if vhosts is None else vhosts}"]),
         ("Listeners", [facts.listener_line(listener) for listener in data["listeners"]])]

@@ -112,22 +112,19 @@ static void put_cluster_totals(json_t *o, struct request *r, const json_t *nodes
     put_objects(o, r->http, nodes);
     if (r->view.stats) put_churn(o, nodes);
     if (r->view.stats) json_put(o, "message_stats", sum_of(nodes, "message_stats"));
-    if (r->view.stats || r->view.totals) json_put(o, "queue_totals", sum_of(nodes, "queue_totals"));
+    /* Each node counts the queues that it leads, so those of a silent node would seem empty. */
+    if (r->silent_nodes) own_totals_put_queues(o, r);
+    else if (r->view.stats || r->view.totals) json_put(o, "queue_totals", sum_of(nodes, "queue_totals"));
     json_t *ledger = ledger_json_of_cluster(r->http, nodes);
     if (ledger) json_put(o, "ledger", ledger);
 }
 
-/* A sum would count the share of a node that has not replied as zero. */
-static void omit_sums(json_t *o, const struct request *r)
+static void put_omitted_nodes(json_t *o, const struct request *r)
 {
-    static const char *const sums[] = {"churn_rates", "message_stats", "queue_totals"};
-    static const char *const counts[] = {"channels", "connections", "consumers"};
     json_t *names = json_array();
     for (void *at = json_object_iter(r->silent_nodes); at; at = json_object_iter_next(r->silent_nodes, at))
         json_array_append_new(names, json_string(json_object_iter_key(at)));
     json_put(o, "omitted_nodes", names);
-    for (size_t i = 0; i < sizeof sums / sizeof *sums; i++) json_object_clear(json_object_get(o, sums[i]));
-    for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) json_object_del(json_object_get(o, "object_totals"), counts[i]);
 }
 
 void api_overview_get(struct request *r, struct answer *a)
@@ -139,7 +136,7 @@ void api_overview_get(struct request *r, struct answer *a)
     bool is_stale = majority_put_staleness(r->http, o);
     if (caller_monitors(r) && !is_stale) put_cluster_totals(o, r, nodes);
     else own_totals_put(o, r);
-    if (r->silent_nodes && !is_stale) omit_sums(o, r);
+    if (r->silent_nodes) put_omitted_nodes(o, r);
     json_put(o, "listeners", all_of(nodes, "listeners"));
     json_put(o, "contexts", all_of(nodes, "contexts"));
     answer_json(a, columns_of(o, request_query(r, "columns")));

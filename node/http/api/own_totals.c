@@ -9,7 +9,6 @@
 struct own_totals {
     struct request *request;
     uint64_t connections, channels, consumers, queues;
-    json_t *sums; /* The counters of the vhosts, added up member by member. */
 };
 
 static void add_connections(void *arg, json_t *batch)
@@ -37,10 +36,9 @@ static void add_queues(void *arg, const struct queue_list *part)
     for (size_t i = 0; i < part->count; i++) t->queues += caller_sees(t->request, queue_vhost(part, &part->items[i]));
 }
 
-static void add_vhosts(void *arg, json_t *batch)
+static void add_vhosts(void *sums, json_t *batch)
 {
-    const struct own_totals *t = arg;
-    for (size_t i = 0; i < json_array_size(batch); i++) json_sum(t->sums, json_array_get(batch, i));
+    for (size_t i = 0; i < json_array_size(batch); i++) json_sum(sums, json_array_get(batch, i));
     json_decref(batch);
 }
 
@@ -82,18 +80,30 @@ static json_t *message_stats(const json_t *sums)
     return o;
 }
 
-void own_totals_put(json_t *overview, struct request *r)
+/* Adds `queue_totals` if the request's view has them, and returns the sums of the vhosts. */
+static json_t *put_queue_totals(json_t *overview, struct request *r)
 {
-    struct own_totals t = {.request = r, .sums = json_object()};
+    json_t *sums = json_object();
     struct view asked = r->view;
-    json_put(overview, "object_totals", object_totals(&t));
     r->view.stats |= asked.totals; /* A vhost has its numbers of messages only with its statistics. */
     if (r->view.stats) {
-        vhosts_each_seen(r, (struct sink){add_vhosts, &t});
-        json_put(overview, "queue_totals", queue_totals(t.sums));
+        vhosts_each_seen(r, (struct sink){add_vhosts, sums});
+        json_put(overview, "queue_totals", queue_totals(sums));
     }
     r->view = asked;
-    if (asked.stats) json_put(overview, "message_stats", message_stats(t.sums));
-    if (asked.stats) json_put(overview, "churn_rates", json_object()); /* Tools expect it, and RabbitMQ leaves it empty too. */
-    json_decref(t.sums);
+    return sums;
+}
+
+void own_totals_put_queues(json_t *overview, struct request *r)
+{
+    json_decref(put_queue_totals(overview, r));
+}
+
+void own_totals_put(json_t *overview, struct request *r)
+{
+    json_put(overview, "object_totals", object_totals(&(struct own_totals){.request = r}));
+    json_t *sums = put_queue_totals(overview, r);
+    if (r->view.stats) json_put(overview, "message_stats", message_stats(sums));
+    if (r->view.stats) json_put(overview, "churn_rates", json_object()); /* Tools expect it, and RabbitMQ leaves it empty too. */
+    json_decref(sums);
 }
