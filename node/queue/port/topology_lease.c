@@ -12,12 +12,17 @@ static bool has_leases(const struct broker *b)
     return topology_level(b->params.topology) >= LEVEL_OF_VERSION_1_3;
 }
 
+static bool is_alone(const struct broker *b)
+{
+    return b->leaders[0].node == b->params.node && topology_member_count(b->params.topology) < 2;
+}
+
 /* Until every node grants leases, a node can only doubt its topology. */
 static bool is_current(struct broker *b, uint64_t arrived_ms)
 {
     if (arrived_ms < b->ports->leases.held_until_ms) return true;
     if (!has_leases(b)) return !b->leaders[0].node || broker_topology_is_fresh(b);
-    return b->leaders[0].node == b->params.node && topology_member_count(b->params.topology) < 2;
+    return is_alone(b);
 }
 
 /* Otherwise the message would wait in its port, and be confirmed after a network partition has ended. */
@@ -49,6 +54,8 @@ enum route_currency topology_lease_judge_route(void *self, const struct route *r
     struct broker *b = ((struct broker_connection *)self)->broker;
     struct shard_leases *leases = &b->ports->leases;
     leases->is_needed = true;
+    /* A single node counts its members only once for the messages that have arrived together. */
+    if (arrived_ms >= leases->held_until_ms && is_alone(b)) leases->held_until_ms = arrived_ms + 1;
     if (is_current(b, arrived_ms) || stays_available(b, route, arrived_ms)) return ROUTE_IS_CURRENT;
     if (leases->timed_out_ms && (is_repeat || arrived_ms < leases->timed_out_ms + BACKLOG_MS)) return ROUTE_TIMED_OUT;
     leases->refused_ms = arrived_ms;
