@@ -29,8 +29,8 @@ def test_routed_false_means_that_no_queue_has_it():
         for queue in "full", "q":
             api.post(f"/bindings/%2F/e/amq.fanout/q/{queue}", expect=201)
         assert api.post("/exchanges/%2F/amq.default/publish", message("full")).json == {"routed": False, "refused": True}, "a rejection"
-        assert api.post("/exchanges/%2F/amq.fanout/publish", message("")).json == {"routed": False, "refused": True, "maybe_partial": True}, \
-            "a rejection by one of two queues"
+        reply = api.post("/exchanges/%2F/amq.fanout/publish", message("")).json
+        assert reply == {"routed": False, "refused": True, "maybe_partial": True}, "a rejection by one of two queues"
         api.post("/exchanges/%2F/amq.default/publish", message("q", headers={"x-half-message": "1"}))
         kit.kill(*made.nodes[1:])
         api.post("/exchanges/%2F/amq.default/publish", message("", headers={"x-half-commit": "1"}), expect=503)
