@@ -223,7 +223,12 @@ bool core_changing(const struct raft_core *c)
 
 bool core_transferring(const struct raft_core *c)
 {
-    return raft_state((struct raft *)&c->raft) == RAFT_LEADER && raft_transferee(&c->raft) != 0;
+    return core_transferee(c) != 0;
+}
+
+uint8_t core_transferee(const struct raft_core *c)
+{
+    return raft_state((struct raft *)&c->raft) == RAFT_LEADER ? (uint8_t)raft_transferee(&c->raft) : 0;
 }
 
 uint8_t core_take_lost_data(struct raft_core *c)

@@ -2,6 +2,7 @@
 
 #include "base/u64.h"
 #include "node/runtime/engine/engine_internal.h"
+#include "replication/group/group_internal.h"
 #include "router/members.h"
 #include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/connection.h"
@@ -211,6 +212,14 @@ static bool has_healthy_leader(const struct check *c, uint32_t group)
     return leader && leader != c->sick->id;
 }
 
+/* A leader may choose the sick node as its successor before the sickness shows. It then takes no commands for an election timeout. */
+static bool hands_over_to_sick_node(const struct check *c, uint32_t group)
+{
+    struct group_status status;
+    uint8_t leader = world_leader_of(c->s->w, group, &status);
+    return leader && core_transferee(node_group(c->s->w->nodes[leader], group)->core) == c->sick->member;
+}
+
 static bool has_witness(const struct check *c, uint32_t group)
 {
     struct group_status status;
@@ -223,6 +232,7 @@ static void watch_probe(const struct check *c, struct probe *p, uint64_t start_m
     uint64_t since_ms = u64_max(p->asked_ms, start_ms);
     uint32_t group = group_of(c, p);
     if (!has_healthy_leader(c, group) || (p->uses_exchange && !has_healthy_leader(c, 0))) p->unled_ms = now_ms;
+    if (now_ms + PAUSE_MS < start_ms + HANDOVER_MS && hands_over_to_sick_node(c, group)) p->unled_ms = now_ms;
     uint64_t elected_ms = u64_min(p->unled_ms, start_ms + (c->sickness <= LOW_MEMORY ? HANDOVER_MS : ELECTIONS_MS) - PAUSE_MS);
     uint64_t follower_ms = (p->only_binds ? ELECTION_MS : 0) + (has_witness(c, group) ? STAND_IN_MS : 0);
     uint64_t due_ms = u64_max(elected_ms, since_ms + follower_ms) + PAUSE_MS;

@@ -138,6 +138,23 @@ static void leadership_does_not_go_to_a_follower_that_reports_a_stall(void **sta
     assert_int_equal(b->handed_to, 2);
 }
 
+static void a_handover_to_a_follower_that_stops_syncing_ends_after_an_election_timeout(void **state)
+{
+    struct bench *b = *state;
+    struct blob *chunk = blob_copy("chunk", 5);
+    open_and_lead(b);
+    acknowledge(b, 3);
+    assert_int_equal(group_propose(b->group, (struct part){blob_ref(chunk), 0, chunk->size}), 0);
+    turn(b);
+    acknowledge(b, 3);
+    assert_int_equal(group_transfer(b->group, 2, b->now_ms), 0);
+    assert_int_equal(group_propose(b->group, (struct part){chunk, 0, chunk->size}), ERR_BUSY);
+    for (uint64_t end_ms = b->now_ms + b->params.election_timeout_ms + b->params.heartbeat_ms; b->now_ms < end_ms;)
+        peer_has(b, 3, status(b).last_index);
+    assert_int_equal(b->handed_to, 0);
+    assert_int_equal(group_propose(b->group, (struct part){chunk, 0, chunk->size}), 0);
+}
+
 static void a_stalled_follower_reports_it_and_does_not_stand_for_election(void **state)
 {
     struct bench *b = *state;
@@ -186,6 +203,7 @@ int main(void)
         TEST(a_stalled_follower_does_not_count),
         TEST(a_stalled_leader_stays_if_the_followers_do_not_sync_either),
         TEST(leadership_does_not_go_to_a_follower_that_reports_a_stall),
+        TEST(a_handover_to_a_follower_that_stops_syncing_ends_after_an_election_timeout),
         TEST(a_stalled_follower_reports_it_and_does_not_stand_for_election),
         TEST(a_stalled_follower_still_gets_the_entries_that_clients_wait_for),
     };
