@@ -115,6 +115,7 @@ static void put_totals(json_t *o, const struct totals *t)
     json_put(o, "log_bytes", json_number(t->log_bytes));
     json_put(o, "segment_bytes", json_number(t->stores.disk_bytes));
     json_put(o, "groups_led", json_number(t->groups_led));
+    json_put(o, "queues_led", json_number(t->queues_led));
     json_put(o, "connections", json_number(t->connections));
     json_put(o, "channels", json_number(t->channels));
     json_put(o, "consumers", json_number(t->consumers));

@@ -107,13 +107,22 @@ static json_t *all_of(const json_t *nodes, const char *name)
     return all;
 }
 
+/* Each node counts the queues that it leads. Those of a silent node would seem empty, and during an election no node or two
+ * count a queue. */
+static bool leaders_count_all_queues(const json_t *overview, const json_t *nodes)
+{
+    json_t *led = sum_of(nodes, "queues_led");
+    bool is_complete = json_equal(led, json_object_get(json_object_get(overview, "object_totals"), "queues"));
+    json_decref(led);
+    return is_complete;
+}
+
 static void put_cluster_totals(json_t *o, struct request *r, const json_t *nodes)
 {
     put_objects(o, r->http, nodes);
     if (r->view.stats) put_churn(o, nodes);
     if (r->view.stats) json_put(o, "message_stats", sum_of(nodes, "message_stats"));
-    /* Each node counts the queues that it leads, so those of a silent node would seem empty. */
-    if (r->silent_nodes) own_totals_put_queues(o, r);
+    if (!leaders_count_all_queues(o, nodes)) own_totals_put_queues(o, r);
     else if (r->view.stats || r->view.totals) json_put(o, "queue_totals", sum_of(nodes, "queue_totals"));
     json_t *ledger = ledger_json_of_cluster(r->http, nodes);
     if (ledger) json_put(o, "ledger", ledger);

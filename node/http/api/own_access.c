@@ -1,6 +1,7 @@
 #include "node/http/api/own_access.h"
 
 #include "node/formats/json/json_amqp.h"
+#include "node/http/api/delegation.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/items.h"
 #include "node/http/state/operations.h"
@@ -32,9 +33,9 @@ void api_own_access_get(struct request *r, struct answer *a)
     const char *refusal = node_settings(r->http->params.node)->witness ? WITNESS_REFUSAL : view.refusal;
     bool definitions = site_owns_definitions(&view.site);
     bool accounts = definitions || view.site.role == SITE_STANDBY || view.site.role == SITE_FENCED;
-    answer_json(a, json_pack("{s:o, s:s?, s:b, s:b, s:b}", "permissions", own_permissions(r), "queue_refusal", refusal,
-                             "definitions_writable", definitions, "accounts_writable", accounts, "message_actions",
-                             true));
+    answer_json(a, json_pack("{s:o, s:s?, s:b, s:b, s:b, s:b}", "permissions", own_permissions(r), "queue_refusal",
+                             refusal, "definitions_writable", definitions, "accounts_writable", accounts,
+                             "federation_writable", !delegation_is_strict(r), "message_actions", true));
 }
 
 /* Appends the result to `results`. Returns false if it has replied with 400 instead. */

@@ -68,7 +68,8 @@ static json_t *queue_totals(const json_t *sums)
         json_put(o, names[i][0], json_integer(json_integer_value(json_object_get(sums, names[i][0]))));
         if (details) json_object_set(o, names[i][1], details);
     }
-    json_t *omitted = json_object_get(sums, "omitted_queues");
+    json_t *omitted = json_object_get(sums, "omitted_queues"), *waiting = json_object_get(sums, "messages_dlx");
+    if (waiting) json_object_set(o, "messages_dlx", waiting);
     if (omitted) json_object_set(o, "omitted_queues", omitted);
     return o;
 }

@@ -1,4 +1,4 @@
-/* The totals of /api/overview from the listings: for a caller who sees only some vhosts, or while nodes do not reply.
+/* The totals of /api/overview from the listings: for a caller who sees only some vhosts, or while queues have no leader that replies.
  * Thread: the request's. */
 #ifndef WARREN_NODE_HTTP_API_OWN_TOTALS_H
 #define WARREN_NODE_HTTP_API_OWN_TOTALS_H

@@ -32,6 +32,7 @@ enum { NAMED_QUEUES_MAX = 500 /* queues_here() takes this many IDs, or none for 
 
 struct vhost_sum {
     struct stats stats;
+    uint64_t dead_letters_pending;
     json_t *remote; /* the counts of the queues without a replica on this node; may be NULL */
     size_t omitted; /* such queues whose leader has not replied */
     uint8_t name[];
@@ -62,6 +63,7 @@ static void add_queues(void *arg, const struct queue_list *part)
             map_str_set(&sums->vhosts, slice_of(sum->name, name.size), sum);
         }
         stats_add_to_vhost(&sum->stats, &q->stat, q->is_log);
+        sum->dead_letters_pending += q->stat.dead_letters_pending;
         sums->has_streams = sums->has_streams || q->is_log;
         if (q->here) continue;
         sum->omitted++;
@@ -71,10 +73,12 @@ static void add_queues(void *arg, const struct queue_list *part)
     }
 }
 
-/* Takes queues as their leaders show them. The messages of a stream are no backlog, so only its statistics count. */
+/* Takes queues as their leaders show them. The messages of a stream are no backlog, so only its statistics and
+ * the copies that wait for a queue count. */
 static void add_remote_queues(void *arg, json_t *batch)
 {
     static const char *const members[] = {"message_stats",
+                                          "messages_dlx",
                                           "messages",
                                           "messages_details",
                                           "messages_ready",
@@ -89,7 +93,7 @@ static void add_remote_queues(void *arg, json_t *batch)
         if (!sum) continue;
         sum->omitted--;
         json_t *counts = json_object();
-        size_t count = slice_is(json_text(queue, "type"), "stream") ? 1 : sizeof members / sizeof *members;
+        size_t count = slice_is(json_text(queue, "type"), "stream") ? 2 : sizeof members / sizeof *members;
         for (size_t k = 0; k < count; k++) json_object_set(counts, members[k], json_object_get(queue, members[k]));
         if (!sum->remote) sum->remote = json_object();
         json_sum(sum->remote, counts);
@@ -140,6 +144,7 @@ static void put_counts(json_t *o, struct request *r, const struct queue_sums *qu
     sampler_details(r->http->sampler, (const char *)key.data, &r->view, RANGE_MSG_RATES, messages);
     vhost_publishes_add(queues->publishes, name, messages);
     json_put(o, "message_stats", messages);
+    if (sum && sum->dead_letters_pending) json_put(o, "messages_dlx", json_number(sum->dead_letters_pending));
     if (sum && sum->remote) json_sum(o, sum->remote);
     if (sum && sum->omitted) json_put(o, "omitted_queues", json_number(sum->omitted));
     buf_close(&key);
