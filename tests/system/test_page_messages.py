@@ -14,6 +14,8 @@ def test_messages_and_imports():
     with kit.cluster(nodes=1) as cluster:
         api = Api(cluster.nodes[0])
         api.put("/vhosts/sales")
+        api.put("/users/tenant", {"password": "tenant", "tags": "policymaker"})
+        api.put("/permissions/sales/tenant", {"configure": ".*", "write": ".*", "read": ".*"})
         full = {"x-max-length": 7, "x-overflow": "reject-publish"}
         for queue, arguments in (*((name, {}) for name in ("orders", "paused", "source", "long")), ("small", full), ("tiny", full),
                                  ("log", {"x-queue-type": "stream"})):

@@ -30,6 +30,7 @@ def furnished_cluster(haproxy):
         api = Api(cluster.nodes[0])
         api.put("/vhosts/sales", {})
         api.put("/users/tenant", {"password": "tenant", "tags": "policymaker"})
+        api.put("/users/newcomer", {"password": "newcomer", "tags": "management"})
         api.put("/permissions/sales/tenant", {"configure": ".*", "write": ".*", "read": ".*"})
         api.put("/queues/sales/leads", {"durable": True})
         for queue in "a.orders", "a.dead", LONG_NAME, "busy":
@@ -72,6 +73,24 @@ def test_queue_filters():
             assert [page["items"][0]["name"] for page in pages] == expected, query
             assert {(page["filtered_count"], page["total_count"]) for page in pages} == {(len(expected), 5)}, query
         assert api.get("/queues?policy=missing") == []
+
+
+def test_totals_during_an_election():
+    """The overview counts the messages of a queue that has no leader"""
+    with kit.cluster() as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node = cluster.nodes[0]
+        queue, leader = kit.queue_led_by(cluster, connection, "q", kit.others(cluster, node))
+        kit.publish(connection, queue, kit.numbered(3))
+        assert kit.queue_facts(node, queue)["messages"] == 3
+        totals = set()
+
+        def is_elected():
+            totals.add(node.get_json("/api/overview")["queue_totals"]["messages"])
+            return node.get_json(f"/api/queues/%2F/{queue}").get("leader") not in (None, "", leader.name)
+
+        kit.kill(leader)
+        kit.wait_for("a new leader", is_elected)
+        assert totals == {3}
 
 
 @pytest.mark.limit(600)

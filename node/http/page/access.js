@@ -7,6 +7,8 @@ const CHECKS_MAX = 200; // The API accepts so many checks in one request.
 // If the request fails, the user's tags alone decide.
 const UNKNOWN = {permissions: null, queue_refusal: null, definitions_writable: true, accounts_writable: true};
 
+let viewer = {name: "", monitor: false}; // as of the last loadAccess()
+
 /** Returns what the user `me`, as /api/whoami describes it, may do on this node. Views receive it as `context.may`. */
 export async function loadAccess(me) {
     const access = await tryGet("whoami/access", UNKNOWN);
@@ -14,8 +16,10 @@ export async function loadAccess(me) {
     const administer = has("administrator");
     const patterns = access.permissions && new Map(Object.entries(access.permissions));
     const manage = vhost => administer || (has("policymaker") && Boolean(vhost) && (patterns?.has(vhost) ?? true));
+    viewer = {name: me.name, monitor: has("monitoring")};
     return {
         administer,
+        monitor: viewer.monitor,
         manage,
         closeConnectionOf: user => administer || user === me.name,
         queueRefusal: access.queue_refusal,
@@ -25,6 +29,7 @@ export async function loadAccess(me) {
         changeSettings: administer && access.definitions_writable,
         changeAccounts: administer && access.accounts_writable,
         changePolicies: vhost => access.definitions_writable && manage(vhost),
+        changeFederation: vhost => access.definitions_writable && manage(vhost) && access.federation_writable !== false,
         /** Returns false if the user has this permission on no name at all in the vhost. */
         onSomeName: (permission, vhost) => !patterns || !["", "^$"].includes(patterns.get(vhost)?.[permission] ?? ""),
     };
@@ -49,6 +54,13 @@ export const bindingChecks = binding => [
     ["read", "exchange", binding.source],
     ["write", binding.destination_type, binding.destination],
 ];
+
+/** Returns a link to the view of a node, or of a connection of the user `owner`. If that view is forbidden, it returns only `text`. */
+export const monitoringLink = (href, text, owner) => (viewer.monitor || owner === viewer.name ? h("a", {href}, text) : text);
+
+/** Says that a list is incomplete, if it has only the user's own `things`. */
+export const onlyOwn = things =>
+    !viewer.monitor && h("p", {className: "quiet"}, `You see only your own ${things}. Those of other users require the monitoring tag.`);
 
 /** Tells the user why actions are missing. Returns "" if there is no reason. */
 export const unavailable = reason => (reason ? h("p", {className: "quiet"}, `Some actions are not available: ${reason}.`) : "");

@@ -1,7 +1,8 @@
 // The Admin tab: its menu, virtual hosts, limits and the cluster.
+import {onlyOwn} from "./access.js";
 import {ask, button, counted, lookUp, someOf} from "./actions.js";
 import {heading, only} from "./admin_common.js";
-import {call, path, tryGet} from "./api.js";
+import {Refused, call, path, tryGet} from "./api.js";
 import {audit} from "./audit.js";
 import {count, facts, h, plain, tags} from "./dom.js";
 import {addForm, editButton, rowButtons} from "./editor.js";
@@ -63,6 +64,7 @@ async function vhosts(context, [name]) {
             {title: "Default queue type", cell: v => VHOST.show(v).type},
             {title: "Ready", number: true, cell: v => count(v.omitted_queues ? null : v.messages_ready)},
             {title: "Unacked", number: true, cell: v => count(v.omitted_queues ? null : v.messages_unacknowledged)},
+            ...(list.some(v => v.messages_dlx) ? [{title: "Waiting for another queue", number: true, cell: v => count(v.messages_dlx ?? 0)}] : []),
             {
                 title: "",
                 cell: ({name, protected_from_deletion: isProtected}) =>
@@ -91,6 +93,7 @@ async function limitSection(kind, what, context) {
     const [owner] = kind.keys;
     return [
         h("h2", {}, `${owner.label} limits`),
+        what === "user" && onlyOwn("limits"),
         table(kind.rows(inVhost(await tryGet(kind.list(), []))), [
             {title: owner.label, cell: row => row[owner.name]},
             {title: "Limit", cell: row => row.limit},
@@ -146,6 +149,7 @@ async function cluster(context) {
 
 export async function admin([part, ...names], context) {
     const parts = PARTS.filter(([key]) => context.may.administer || !ADMINISTRATORS_ONLY.includes(key));
+    if (!context.may.administer && ADMINISTRATORS_ONLY.includes(part)) throw new Refused(401, "This requires the administrator tag.");
     const here = parts.find(p => p[0] === part) ?? parts[0];
     return h(
         "div",

@@ -138,10 +138,13 @@ async function askToSignIn(message) {
 /** Forms propose the selected virtual host, so another selection makes another screen, unless it is about one object. */
 const screen = () => JSON.stringify([screenAddress(), route().name in PARENT ? "" : selectedVhost()]);
 
+/** On a phone, the tabs scroll sideways. */
+const revealTab = () => place("top").querySelector("nav [aria-current]")?.scrollIntoView({block: "nearest", inline: "center"});
+
 function show(view) {
     const main = place("main");
     if (shown?.screen === screen()) redraw(main, view);
-    else (put(main, view), scrollTo(0, 0));
+    else (put(main, view), scrollTo(0, 0), revealTab());
     shown = {screen: screen(), timeMs: Date.now()};
     const heading = main.querySelector("h1");
     document.title = `${heading?.textContent ?? ""} · Warren`;
@@ -161,6 +164,9 @@ function showFailure(text) {
 const deadEnd = (title, text) => [h("h1", {}, title), h("p", {}, text), h("p", {}, h("a", {href: "#/overview"}, "Go to the overview"))];
 const noAccess = what => deadEnd("No access", `User ${me.name} has no access to ${what}, or it does not exist.`);
 
+const noVhosts = (vhosts, may) =>
+    !vhosts.length && !may.monitor && h("p", {className: "warn"}, `User ${me.name} has no access to any virtual host. Ask an administrator for permissions.`);
+
 /** The credentials have just been accepted, so a 401 means that the user lacks a permission. */
 async function build(context) {
     const {name, parts} = route();
@@ -168,18 +174,20 @@ async function build(context) {
         return await VIEWS[name](parts, context);
     } catch (error) {
         const what = [name, ...parts.slice(1, 2)].join(" ") + (parts.length > 1 ? ` in virtual host ${parts[0]}` : ` ${parts.join("")}`);
-        if (isForbidden(error)) return noAccess(`the ${what.trim()}`);
+        if (isForbidden(error)) return name === "admin" ? deadEnd("No access", error.message) : noAccess(`the ${what.trim()}`);
         if (error.status === 404) return deadEnd("Not found", `The ${what.trim()} does not exist.`);
         throw error;
     }
 }
 
 async function drawView(isLatest, vhosts, context) {
-    const refused = selectVhost(vhosts);
+    const {name, parts} = route();
+    const named = name === "admin" && ["vhosts", "policies"].includes(parts[0]) && parts[1]; // These views only filter a list.
+    const refused = selectVhost(vhosts) || (named && !context.may.monitor && !vhosts.includes(named) && named);
     drawTop(context.overview, vhostSelector(vhosts, () => draw(true)));
     const view = refused ? noAccess(`virtual host ${refused}`) : await build(context);
     if (!isLatest()) return;
-    if (isRequested || !place("main").querySelector(":active")) show(view); // A click on a replaced button would go nowhere.
+    if (isRequested || !place("main").querySelector(":active")) show([noVhosts(vhosts, context.may), view]); // A click on a replaced button would go nowhere.
     markOld(doubtAbout(context.overview));
     drawFoot(context.overview);
 }

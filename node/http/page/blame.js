@@ -4,6 +4,7 @@ import {bytes, count, h, rate} from "./dom.js";
 import {table} from "./table.js";
 import {queueLink} from "./exchanges.js";
 import {isLog, totalOf} from "./log.js";
+import {listPath} from "./vhost.js";
 
 const SHOWN = 6;
 const PAGE_SIZE_MAX = 500;
@@ -11,7 +12,7 @@ const GROWS = 1; // messages a second: below, a queue only breathes
 const WAITS = 1000; // messages that may wait without a word about it
 
 const worst = (list, sort, columns, size = SHOWN) =>
-    tryGet(`${list}?page=1&page_size=${size}&sort=${sort}&sort_reverse=true&columns=${columns}`, {items: []});
+    tryGet(`${listPath(list)}?page=1&page_size=${size}&sort=${sort}&sort_reverse=true&columns=${columns}`, {items: []});
 
 /** A stream retains messages whether or not they were read, so only a consumer's lag is a backlog. */
 const backlog = q => (isLog(q) ? (q.max_offset_lag ?? 0) : totalOf(q));

@@ -1,9 +1,13 @@
 // Connections and channels.
+import {monitoringLink, onlyOwn} from "./access.js";
 import {call, get, path, tryGet} from "./api.js";
 import {ask, button, counted} from "./actions.js";
 import {bytes, count, facts, h, plain, rate, tags, when} from "./dom.js";
 import {table} from "./table.js";
 import {paged} from "./paging.js";
+
+/** Returns a link to the connection `name` of `user`, who may be someone else. */
+export const connectionLink = (name, user, text = name) => monitoringLink(`#/connection/${encodeURIComponent(name)}`, text, user);
 
 const link = name => h("a", {href: `#/connection/${encodeURIComponent(name)}`}, name);
 const isMqtt = c => /MQTT/.test(c.protocol ?? "");
@@ -101,11 +105,11 @@ async function linksOf(c) {
 }
 
 export async function connections(parts, context) {
-    return [h("h1", {}, "Connections"), await paged("connections", CONNECTION_COLUMNS, context)];
+    return [h("h1", {}, "Connections"), onlyOwn("connections"), await paged("connections", CONNECTION_COLUMNS, context)];
 }
 
 export async function channels(parts, context) {
-    return [h("h1", {}, "Channels"), await paged("channels", CHANNEL_COLUMNS, context)];
+    return [h("h1", {}, "Channels"), onlyOwn("channels"), await paged("channels", CHANNEL_COLUMNS, context)];
 }
 
 export async function channel([name]) {

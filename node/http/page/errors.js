@@ -76,6 +76,6 @@ export function plainError(reason) {
 export const errorSentences = reason =>
     plainError(reason)
         .split(/\n+/)
-        .map(line => line.replace(/^(invalid|no|the|a|an|queue|exchange|access|cannot|this|section|user|vhost|policy|not|timed|only)(?= )/, word => word[0].toUpperCase() + word.slice(1)))
+        .map(line => line.replace(/^(invalid|no|the|a|an|queue|exchange|access|cannot|this|section|user|vhost|policy|not|timed|only|read|write|configure|with)(?= )/, word => word[0].toUpperCase() + word.slice(1)))
         .map(line => (/[.?!]$/.test(line) ? line : `${line}.`))
         .join("\n");

@@ -40,7 +40,7 @@ export const features = x =>
         x.internal && "I",
         x.policy && `policy ${x.policy}`,
         x.operator_policy && `operator policy ${x.operator_policy}`,
-        ...Object.keys(x.arguments ?? {}).map(key => key.replace(/^x-/, "")),
+        ...Object.keys(x.arguments ?? {}).filter(key => key !== "x-queue-type").map(key => key.replace(/^x-/, "")),
     ]);
 
 const COLUMNS = [

@@ -2,6 +2,7 @@
 import {checkPermissions} from "./access.js";
 import {call, get, path} from "./api.js";
 import {ask, button} from "./actions.js";
+import {connectionLink} from "./connections.js";
 import {bytes, count, h, plain, put, when} from "./dom.js";
 import {exchangeLink, queueLink} from "./exchanges.js";
 import {inspect, messageView, saveBody} from "./message.js";
@@ -67,7 +68,7 @@ function stateFacts(message, vhost) {
         [message.state === "forwarding" ? "Has left queue" : "Queue"]: message.queue && queueLink(vhost, message.queue),
         "Waits for exchange": message.to_exchange !== undefined && exchangeLink(vhost, message.to_exchange),
         "Held by user": user,
-        "Held by connection": connection && h("a", {href: `#/connection/${encodeURIComponent(connection)}`}, connection),
+        "Held by connection": connection && connectionLink(connection, user),
         "Consumer tag": tag,
         "Published by": message.user,
         "Delivery count": message.delivery_count,

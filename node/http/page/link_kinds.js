@@ -73,9 +73,10 @@ export const shovelKind = vhosts => ({
     ...linkKind("shovel", SHOVEL_FIELDS, "src-delete-after=queue-length", vhosts),
     noun: "shovel",
     async effects({vhost, name}) {
-        const shovel = (await lookUp(path("shovels", vhost)))?.find(one => one.name === name);
+        const lists = await Promise.all([path("shovels", vhost), path("parameters", "shovel", vhost)].map(lookUp));
+        const [shovel, stored] = lists.map(list => list?.find(one => one.name === name));
         const backlog = typeof shovel?.lag_messages === "number" ? `a backlog of ${counted(shovel.lag_messages, "message")}` : "an unknown backlog";
-        return [`It has ${backlog}.`, shovel?.src_exchange !== undefined && "Its queue at the source exchange is deleted with that backlog."];
+        return [`It has ${backlog}.`, stored?.value["src-exchange"] !== undefined && "Its queue at the source exchange is deleted with that backlog."];
     },
 });
 

@@ -1,6 +1,6 @@
 // Shovels and federation links: state first, with what keeps one from running.
 import {ask, button} from "./actions.js";
-import {call, path, tryGet} from "./api.js";
+import {ForbiddenList, call, path, tryGet} from "./api.js";
 import {count, h, plain, when} from "./dom.js";
 import {addForm, rowButtons} from "./editor.js";
 import {vhostNames} from "./exchanges.js";
@@ -20,8 +20,7 @@ const restartButton = (what, vhost, place, context) =>
         context.redraw();
     });
 
-const word = value =>
-    h("span", {className: value === "running" ? "good" : value === "starting" ? "warn" : "bad"}, value ?? "unknown");
+const word = value => h("span", {className: {running: "good", starting: "warn"}[value] ?? (value ? "bad" : "quiet")}, value ?? "unknown");
 
 const notes = link => [
     link.blocked_status && link.blocked_status !== "running" ? h("div", {className: "quiet"}, link.blocked_status) : "",
@@ -58,12 +57,12 @@ const SHOVELS = context => [
     {
         title: "Source",
         name: true,
-        cell: s => [explicitUri(s.src_uri, s.vhost), h("div", {className: "quiet"}, s.src_queue ?? s.src_exchange ?? s.src_address ?? "")],
+        cell: s => [plain(explicitUri(s.src_uri, s.vhost)), h("div", {className: "quiet"}, s.src_queue ?? s.src_exchange ?? s.src_address ?? "")],
     },
     {
         title: "Destination",
         name: true,
-        cell: s => [explicitUri(s.dest_uri, s.vhost), h("div", {className: "quiet"}, s.dest_queue ?? s.dest_exchange ?? s.dest_address ?? "")],
+        cell: s => [plain(explicitUri(s.dest_uri, s.vhost)), h("div", {className: "quiet"}, s.dest_queue ?? s.dest_exchange ?? s.dest_address ?? "")],
     },
     {title: "Virtual host", cell: s => s.vhost ?? ""},
     {title: "Node", cell: s => s.node},
@@ -118,12 +117,20 @@ const UPSTREAMS = context => [
     {title: "Virtual host", cell: u => u.vhost},
     {title: "URI", name: true, cell: u => plain(u.value?.uri)},
     {title: "Settings", name: true, cell: u => plain({...u.value, uri: undefined})},
-    {title: "", cell: u => context.may.changePolicies(u.vhost) && rowButtons(upstreamKind([]), u, context)},
+    {title: "", cell: u => context.may.changeFederation(u.vhost) && rowButtons(upstreamKind([]), u, context)},
 ];
+
+/** A policymaker may change shovels, but not see their status. Their definitions then make the rows. */
+async function shovelRows() {
+    const statuses = await tryGet("shovels", []);
+    if (!(statuses instanceof ForbiddenList)) return statuses;
+    const members = value => Object.fromEntries(Object.entries(value).map(([key, one]) => [key.replaceAll("-", "_"), one]));
+    return (await tryGet("parameters/shovel", [])).map(({vhost, name, value}) => ({...members(value), vhost, name}));
+}
 
 export async function links(parts, context) {
     const [shovels, federation, missing, downstreams, upstreams, vhosts] = await Promise.all([
-        tryGet("shovels", []),
+        shovelRows(),
         tryGet("federation-links", []),
         tryGet("missing-links", []),
         tryGet("federation-downstreams", []),
@@ -133,6 +140,7 @@ export async function links(parts, context) {
     return [
         h("h1", {}, "Shovels and federation"),
         ...(inVhost(missing).length ? [h("h2", {}, "Links that no node runs"), table(inVhost(missing), MISSING)] : []),
+        !context.may.monitor && h("p", {className: "quiet"}, "The state and the backlog of links require the monitoring tag."),
         h("h2", {}, "Shovels"),
         table(inVhost(shovels), SHOVELS(context), undefined, "No shovels."),
         vhosts.length > 0 && withWarning(
@@ -145,6 +153,6 @@ export async function links(parts, context) {
         table(inVhost(downstreams), DOWNSTREAMS, undefined, "No other cluster federates an exchange from this cluster."),
         h("h2", {}, "Federation upstreams"),
         table(inVhost(upstreams), UPSTREAMS(context), undefined, "No federation upstreams."),
-        vhosts.length > 0 && addForm(upstreamKind(vhosts), "Add a new upstream", "Add upstream"),
+        vhosts.some(context.may.changeFederation) && addForm(upstreamKind(vhosts), "Add a new upstream", "Add upstream"),
     ];
 }

@@ -1,6 +1,7 @@
 // Log queues (streams): what they keep, who reads them and how far behind, and reading from an offset.
 import {ask} from "./actions.js";
 import {call, path, tryGet} from "./api.js";
+import {connectionLink} from "./connections.js";
 import {bytes, card, count, duration, h, plain} from "./dom.js";
 import {table} from "./table.js";
 import {form, withWarning} from "./forms.js";
@@ -37,12 +38,7 @@ export function logCards(q) {
 // Both protocols name their readers: by a tag, or by what the client calls itself.
 const reader = c => c.arguments?.name ?? c.consumer_tag;
 
-const connection = c =>
-    h(
-        "a",
-        {href: `#/connection/${encodeURIComponent(c.channel_details.connection_name)}`},
-        c.channel_details.connection_name,
-    );
+const connection = c => connectionLink(c.channel_details.connection_name, c.channel_details.user);
 
 const READERS = [
     {title: "Consumer", name: true, cell: reader},

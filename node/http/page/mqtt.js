@@ -1,5 +1,5 @@
 // The MQTT tab: sessions with their subscriptions, and the retained messages of one virtual host.
-import {unavailable} from "./access.js";
+import {onlyOwn, unavailable} from "./access.js";
 import {viewState} from "./address.js";
 import {call, get, path} from "./api.js";
 import {ask, button} from "./actions.js";
@@ -91,7 +91,7 @@ async function retained(context) {
 }
 
 const SECTIONS = [
-    {key: "sessions", title: "Sessions", view: context => paged("mqtt/sessions", SESSION_COLUMNS, context)},
+    {key: "sessions", title: "Sessions", view: async context => [onlyOwn("sessions"), await paged("mqtt/sessions", SESSION_COLUMNS, context)]},
     {key: "retained", title: "Retained messages", view: retained},
 ];
 

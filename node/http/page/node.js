@@ -1,4 +1,5 @@
 // One node: how it is and was, what an operator does with it, the replicas that come and go, and the end of its log.
+import {monitoringLink} from "./access.js";
 import {call, get, tryGet} from "./api.js";
 import {timeChart} from "./chart.js";
 import {ask, button} from "./actions.js";
@@ -10,7 +11,7 @@ import {memoryPanels} from "./memory.js";
 
 const LOG_LINES = 40;
 
-export const nodeLink = name => h("a", {href: `#/node/${encodeURIComponent(name)}`}, name);
+export const nodeLink = name => monitoringLink(`#/node/${encodeURIComponent(name)}`, name);
 
 // --- charts ---
 

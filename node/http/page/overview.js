@@ -1,5 +1,6 @@
 // The cluster at a glance: what waits and flows, what happened, who is to blame, how the nodes are. Definitions at the end, as
 // RabbitMQ's users expect.
+import {onlyOwn} from "./access.js";
 import {tryGet} from "./api.js";
 import {archivePanel, archiveStatus} from "./archive.js";
 import {connectionsToBlame, queuesToBlame} from "./blame.js";
@@ -15,8 +16,9 @@ import {nodeLink} from "./node.js";
 import {placementPanel} from "./placement.js";
 import {sitePanel, siteStatus} from "./standby.js";
 import {LAG_TO_WORRY, clusterPicture} from "./cluster.js";
+import {selectedVhost} from "./vhost.js";
 
-function totals(o) {
+function totals({overview: o, may}) {
     const t = o.object_totals ?? {},
         q = o.queue_totals?.omitted_queues ? {} : (o.queue_totals ?? {}),
         m = o.message_stats ?? {};
@@ -28,8 +30,8 @@ function totals(o) {
         q.messages_dlx > 0 && card("waiting for another queue", count(q.messages_dlx), "moved or dead-lettered"),
         card("published", rate(m.publish_details) || "–"),
         card("delivered", rate(m.deliver_get_details) || "–"),
-        card("connections", count(t.connections)),
-        card("channels", count(t.channels)),
+        card(may.monitor ? "connections" : "own connections", count(t.connections)),
+        card(may.monitor ? "channels" : "own channels", count(t.channels)),
         card("consumers", count(t.consumers)),
         card("queues", count(t.queues)),
         card("exchanges", count(t.exchanges)),
@@ -156,6 +158,7 @@ function churn(o) {
 }
 
 export async function overview(parts, context) {
+    const {monitor} = context.may;
     const past = history(CLUSTER_COLUMNS, context);
     const [{span, nodes: samples}, nodes, queues, connections, site, archive] = await Promise.all([
         past,
@@ -171,24 +174,24 @@ export async function overview(parts, context) {
         nodes.length ? placementPanel() : "",
     ]);
     return [
-        h("div", {className: "title"}, h("h1", {}, "Overview"), rangePicker(context)),
-        totals(context.overview),
+        h("div", {className: "title"}, h("h1", {}, "Overview"), monitor && rangePicker(context)),
+        selectedVhost() && h("p", {className: "quiet"}, `The totals cover all virtual hosts that you can see. The lists of queues and clients show only ${selectedVhost()}.`),
+        totals(context),
         picture,
         sitePanel(site),
         archivePanel(archive),
         nodes.length
             ? h("div", {className: "charts"}, clusterCharts({span, nodes: samples}, marks))
-            : h("p", {className: "quiet"}, "The cluster's charts require the monitoring or administrator tag."),
+            : h("p", {className: "quiet"}, "The cluster's charts, events and nodes require the monitoring or administrator tag."),
         h(
             "div",
             {className: "panels"},
-            h("section", {}, h("h2", {}, "Recent events"), happenings(marks)),
+            monitor && h("section", {}, h("h2", {}, "Recent events"), happenings(marks)),
             h("section", {}, h("h2", {}, "Queues with a backlog"), queues),
             lagPanel(context),
-            h("section", {}, h("h2", {}, "Busiest connections"), connections),
+            h("section", {}, h("h2", {}, "Busiest connections"), onlyOwn("connections"), connections),
         ),
-        h("h2", {}, "Nodes"),
-        table(nodes, NODE_COLUMNS),
+        monitor && [h("h2", {}, "Nodes"), table(nodes, NODE_COLUMNS)],
         placement,
         removals(context.overview.ledger),
         churn(context.overview),

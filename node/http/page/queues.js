@@ -2,6 +2,7 @@
 import {bindingChecks, checkPermissions, resourceChecks, unavailable} from "./access.js";
 import {call, path, tryGet} from "./api.js";
 import {ask, button, queueEffects} from "./actions.js";
+import {connectionLink} from "./connections.js";
 import {bytes, card, count, facts, h, plain, rate, when} from "./dom.js";
 import {table} from "./table.js";
 import {form} from "./forms.js";
@@ -65,7 +66,7 @@ const COLUMNS = [
     {title: "State", sort: "state", cell: state},
     {title: "Ready", sort: "messages_ready", number: true, cell: q => count(ifKnown(q, q.messages_ready))},
     {title: "Unacked", sort: "messages_unacknowledged", number: true, cell: q => count(ifKnown(q, q.messages_unacknowledged))},
-    {title: "Total", sort: "messages", number: true, cell: q => count(ifKnown(q, totalOf(q)))},
+    {title: "Total", sort: "ledger.stored,messages", number: true, cell: q => count(ifKnown(q, totalOf(q)))},
     {title: "Growth", sort: "messages_details.rate", number: true, cell: growth},
     {title: "Consumers", sort: "consumers", number: true, cell: q => count(ifKnown(q, q.consumers))},
     {title: "Offset lag", sort: "max_offset_lag", number: true, cell: q => (isLog(q) ? behind(q.max_offset_lag) : "")},
@@ -174,14 +175,7 @@ function consumers(q) {
             {
                 title: "Channel",
                 name: true,
-                cell: c =>
-                    c.channel_details?.connection_name
-                        ? h(
-                              "a",
-                              {href: `#/connection/${encodeURIComponent(c.channel_details.connection_name)}`},
-                              c.channel_details.name,
-                          )
-                        : (c.channel_details?.name ?? ""),
+                cell: ({channel_details: one}) => (one?.connection_name ? connectionLink(one.connection_name, one.user, one.name) : (one?.name ?? "")),
             },
             {title: "Ack required", cell: c => (c.ack_required ? "yes" : "no")},
             {title: "Exclusive", cell: c => (c.exclusive ? "yes" : "no")},

@@ -9,6 +9,8 @@ import {hasToken} from "./sign_on.js";
 import {table} from "./table.js";
 import {defaultVhost} from "./vhost.js";
 
+const TAGS = ["administrator", "monitoring", "policymaker", "management", "impersonator"];
+
 const tagsOf = text => text.split(/[\s,]+/).filter(Boolean);
 const tagText = user => [user.tags ?? []].flat().join(", ");
 const isMe = async name => !hasToken() && (await get("whoami")).name === name;
@@ -32,7 +34,11 @@ const USER = {
     place: ({name}) => path("users", name),
     show: user => ({name: user.name, password: "", no_password: false, tags: tagText(user)}),
     body: (values, stored) => ({...credentials(values, stored), tags: tagsOf(values.tags)}),
-    async confirm(values) {
+    async confirm(values, stored) {
+        const known = [...TAGS, ...tagsOf(tagText(stored ?? {}))];
+        const unknown = tagsOf(values.tags).filter(tag => !known.includes(tag));
+        if (unknown.length)
+            ask(`Save user ${values.name} with an unknown tag`, null, `Unknown: ${unknown.join(", ")}. Only these tags grant access: ${TAGS.join(", ")}.`);
         values.isMe = await isMe(values.name); // After the change, the old password can no longer ask that.
         if (values.isMe && (values.no_password || !tagsOf(values.tags).includes("administrator")))
             ask(`Change your own user ${values.name}`, null, "You will no longer be able to log in as an administrator, or to undo this.");

@@ -293,6 +293,8 @@ def check_partial_changes(tour):
     press_in_row(tour, users, ["anna", "sales", "other"], "Delete")
     assert [row["exchange"] for row in api("topic-permissions/sales/anna")] == ["amq.topic"]
     press_in_row(tour, users, ["anna"], "Edit")
+    declined = save_dialog(tour, {"tags": "monitorng"})
+    assert not declined["changes"] and "Unknown: monitorng." in declined["asked"][0], declined
     save_dialog(tour, {"tags": "monitoring"})
     assert api("whoami", login="anna:hidden-secret")["tags"] == ["monitoring"]
     submit(tour, "Add / update a user", {"name": "anna", "password": "", "tags": "management"})

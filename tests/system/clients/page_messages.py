@@ -10,11 +10,11 @@ import time
 
 from selenium.webdriver.common.by import By
 
-from page_forms import BIG, PROBE, api, script, visit
+from page_forms import BIG, PROBE, api, save_dialog, script, visit
 from page_views import run, texts
 
 MOVE, GET, PUBLISH = "Move messages to another queue", "Get messages", "Publish message"
-REPLAY, IMPORT = "Replay messages", "Import definitions"
+REPLAY, IMPORT, SHOVEL = "Replay messages", "Import definitions", "Add a new shovel"
 # Keeps the files that the page hands to the browser.
 KEEP_FILES = """
     window.files = [];
@@ -97,11 +97,12 @@ def moving(tour):
     assert "Refused" in submit(tour, PUBLISH, key="small")["text"]
     visit(tour, "#/queues")
     tour.shows("93 waiting for another queue")
-    assert "93" in texts(tour, "td[data-title=Total]")
+    tour.press("Total")
+    tour.until("the order by total", lambda: texts(tour, "td[data-title=Total]")[:3] == ["5,000", "93", "20"])
     visit(tour, "#/overview")
     assert "93waiting for another queue" in "".join(texts(tour, ".card")) and "source" in texts(tour, "td[data-title=Queue] a")
     visit(tour, "#/admin/vhosts/sales")
-    assert "with 5,120 messages" in press(tour, "Delete", False)["asked"][0]
+    assert texts(tour, "td[data-title^=Waiting]") == ["93"]
 
     open_form(tour, "#/queue/sales/long", MOVE)
     script(tour, """probe.reset(true, false); const form = probe.form(given[0]);
@@ -129,6 +130,15 @@ def replaying(tour):
     submit(tour, REPLAY)
     assert "Messages copied: 20." in texts(tour, ".transfer") and ready("orders") == 20
     assert "Messages copied: 0. Waiting for queue small: 20." in submit(tour, REPLAY, to="small")["text"]
+
+
+def counting(tour):
+    """An administrator's totals and questions include the messages that wait for another queue."""
+    queues = api("queues/sales")
+    ready_count, waiting = (sum(queue[member] for queue in queues) for member in ("messages", "messages_dlx"))
+    assert waiting > 93 and f"{waiting:,}waiting for another queue" in "".join(texts(tour, ".card"))
+    visit(tour, "#/admin/vhosts/sales")
+    assert f"with {ready_count + waiting:,} messages" in press(tour, "Delete", False)["asked"][0]
 
 
 def plan(tour, content):
@@ -223,9 +233,34 @@ def errors(tour):
     assert not wrong, wrong
 
 
-def everything(tour):
+def shoveling(tour):
+    """A policymaker may not see the status of a shovel, but finds, edits and deletes the one that it has added."""
+    open_form(tour, "#/links?vhost=sales", SHOVEL)
+    assert "No shovels." in tour.text() and "Add a new upstream" not in tour.text()    # strict_permissions would refuse it.
+    assert not submit(tour, SHOVEL, name="carry", src_queue="paused", dest_queue="source")["errors"]
+    tour.until("the shovel", lambda: texts(tour, "td[data-title=Source]") == ["amqp:///salespaused"])
+    assert texts(tour, "td[data-title=State]") == ["unknown"]
+    press(tour, "Edit")
+    save_dialog(tour, {"delay": "7"})
+    assert api("parameters/shovel/sales/carry")["value"]["reconnect-delay"] == 7
+    assert not press(tour, "Delete")["errors"] and api("parameters/shovel") == []
+
+
+def log_in_as(tour, user):
+    script(tour, "sessionStorage.clear(); location.hash = '#/overview'")
+    tour.browser.refresh()
+    tour.log_in(user, user)
+    tour.shows("Queues with a backlog")
     tour.browser.execute_script(PROBE + KEEP_FILES)
-    for step in publishing, getting, moving, replaying, importing, errors:
+
+
+def everything(tour):
+    """Messages are a tenant's work. test_page_forms.py uses the same forms as an administrator."""
+    log_in_as(tour, "tenant")
+    for step in publishing, getting, moving, replaying, shoveling:
+        step(tour)
+    log_in_as(tour, "guest")
+    for step in counting, importing, errors:
         step(tour)
 
 

@@ -184,6 +184,9 @@ def check_layout(tour):
 def check_phone(tour):
     tour.look(**PHONE)
     check_layout(tour)
+    if texts(tour, "h1") == ["Shovels and federation"]:     # Its tab is too far to the right for a phone.
+        visit(tour, "#/links")
+        assert script(tour, "return document.querySelector('nav [aria-current]').getBoundingClientRect().right <= innerWidth")
     if elements(tour, "th .sorts"):
         use(tour, ".order select", lambda field: Select(field).select_by_index(1))
         tour.until("an order", lambda: texts(tour, "th[aria-sort]") and elements(tour, ".order button")[0].is_displayed())
@@ -198,6 +201,8 @@ def check_queue_lists(tour):
     visit(tour, "#/queue/%2F/a.dead?search.by=text")
     tour.until("the reason and the origin", lambda: texts(tour, ".found > summary .death") == ["expired in a.expiring"])
     use(tour, "#vhost", lambda field: Select(field).select_by_value("sales"))
+    visit(tour, "#/overview")
+    assert texts(tour, "td[data-title=Queue] a") == ["leads"] and "The totals cover all virtual hosts" in tour.text()
     visit(tour, "#/queues?vhost=*")
     assert script(tour, "return document.querySelector('#vhost').value") == ""
     script(tour, "localStorage.clear()")
@@ -220,8 +225,16 @@ def check_tenant(tour, screens):
             assert texts(tour, "h1") in (["No access"], ["Not found"]) or elements(tour, "main p.bad"), (address, tour.text())
         check_layout(tour)
     assert texts(tour, "h1") == ["No access"]
-    visit(tour, "#/links")
-    assert "No shovels" not in tour.text() and "no permission" in tour.text()
+    for address, words in (("#/links", "no permission"), ("#/admin/users", "requires the administrator tag"),
+                           ("#/admin/vhosts/%2F", "No access"), ("#/admin/policies/%2F/long", "No access"),
+                           *((address, "only your own") for address in ("#/connections", "#/channels", "#/mqtt", "#/admin/limits"))):
+        visit(tour, address)
+        assert words in tour.text(), address
+    for address in "#/overview", "#/queues", "#/queue/sales/leads":
+        visit(tour, address)
+        assert not elements(tour, "a[href^='#/node/']") and "no permission" not in tour.text(), address
+    log_in_as(tour, "newcomer")
+    assert "no access to any virtual host" in tour.text()
     log_in_as(tour, "guest")
 
 

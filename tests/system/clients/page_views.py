@@ -33,7 +33,7 @@ OFFERS = {
     "maker": {
         ("admin/policies", "Policies"): {"Add / update a policy"},
         ("queues", "Queues"): {"Add a new queue"},
-        ("links", "Shovels and federation"): {"Add a new shovel", "Add a new upstream"},
+        ("links", "Shovels and federation"): {"Add a new shovel"},
         ORDERS: {"Pause deliveries", "Pause publishes", DELETE},
     },
 }
