@@ -576,6 +576,15 @@ static bool is_section(const char *name)
     return false;
 }
 
+/* The export of one vhost describes that vhost, and `standby export` lists what an import must leave alone. */
+static bool is_remark(const char *name)
+{
+    static const char *const remarks[] = {"metadata", "limits", "tags", "differing", "stream_positions"};
+    for (size_t k = 0; k < sizeof remarks / sizeof *remarks; k++)
+        if (strcmp(name, remarks[k]) == 0) return true;
+    return false;
+}
+
 /* An unknown list or object holds definitions that would be lost. Other values only describe the file, and each version
  * of RabbitMQ adds some, but alone they are no definitions. */
 static void check_sections(struct import *i, const json_t *file)
@@ -585,9 +594,9 @@ static void check_sections(struct import *i, const json_t *file)
     bool has_section = false;
     json_object_foreach((json_t *)file, name, value)
     {
-        bool describes_vhost = !strcmp(name, "metadata") || !strcmp(name, "limits") || !strcmp(name, "tags");
-        has_section |= is_section(name);
-        if (is_section(name) || describes_vhost || !(json_is_array(value) || json_is_object(value))) continue;
+        bool is_known = is_section(name) || is_remark(name);
+        has_section |= is_known;
+        if (is_known || !(json_is_array(value) || json_is_object(value))) continue;
         report(i, "section", slice_str(name),
                "it is unknown; the sections are users, vhosts, permissions, topic_permissions, global_parameters, "
                "parameters, policies, queues, exchanges and bindings");
