@@ -36,7 +36,7 @@ async function preview(place, group, values) {
             const done = await call("POST", `${place}/reset`, request);
             put(whole, h("span", {className: "good"}, `The offsets were reset to ${target}. The lag is now ${count(done.lag)}.`));
         } catch (error) {
-            put(failure, error.status === 503 ? `The reset is not confirmed: ${error.message}` : `Nothing was reset: ${error.message}`);
+            put(failure, error.status === 503 ? `The reset is not confirmed. ${error.message}` : `Nothing was reset. ${error.message}`);
         }
         document.dispatchEvent(new Event("changed"));
     }

@@ -82,7 +82,7 @@ def reset(tour: Any, address: str) -> None:
     with Connection(address) as connection:
         member = connection.join("billing", "orders", [0])
         tour.press("Reset these offsets")
-        tour.shows("Nothing was reset: the consumer group has members")
+        tour.shows("Nothing was reset. The consumer group has members")
         assert connection.leave("billing", member) == 0
     tour.press("Reset these offsets")
     tour.shows("The offsets were reset to 2023-11-15 03:53:00", "orders 0 10 50 40")
