@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import statistics
 import sys
 import threading
 import time
@@ -110,14 +111,16 @@ def test_cost_of_a_listing():
         node = cluster.nodes[0]
         kit.declare(connection, "events")
 
+        def cost_of_listing(count):
+            before = cpu_seconds(node)
+            assert len(ctl_output(node, "list_bindings", "-s").splitlines()) == count + 1
+            return cpu_seconds(node) - before
+
         def cost(first, count):
             for key in range(first, count):
                 connection.send(1, "queue.bind", queue="events", exchange="amq.direct", routing_key=str(key), nowait=True)
             connection.call(1, "queue.declare", queue="events", passive=True, timeout=120)
-            before = cpu_seconds(node)
-            for _ in range(10000 // count):
-                assert len(ctl_output(node, "list_bindings", "-s").splitlines()) == count + 1
-            return (cpu_seconds(node) - before) / (10000 // count)
+            return statistics.median(cost_of_listing(count) for _ in range(5))  # A checkpoint can add to a single figure.
 
         small = cost(0, 1000)
         assert cost(1000, 10000) <= 20 * small
