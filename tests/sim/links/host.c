@@ -258,6 +258,14 @@ const struct node_settings *node_settings(const struct node *n)
     return &n->settings;
 }
 
+/* Links reach a simulated node only by the names of the simulated network. */
+const struct node_listeners *node_listener_addresses(const struct node *n)
+{
+    static const struct node_listeners none;
+    (void)n;
+    return &none;
+}
+
 uint64_t node_uptime_ms(const struct node *n)
 {
     return n->thread.loop.now_ms;
