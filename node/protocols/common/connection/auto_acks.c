@@ -86,23 +86,18 @@ static struct buf take_all(struct conn *c)
     return all;
 }
 
-/* Messages that stay in the output would be repeated if they were requeued. Most clients discard what arrives while they
- * close, though, so only those before this position are acknowledged. */
-static uint64_t closing_limit(const struct conn *c)
-{
-    return sent_position(c) + conn_high_water(c);
-}
-
+/* Unsent messages stay in the output, but are requeued with their channel. A client discards them while it closes, and a
+ * crash would lose them. */
 void conn_finish_auto_acks(struct conn *c, const struct deliveries *deliveries)
 {
     uint32_t count = c->auto_ack_count;
     if (!count) return;
-    uint64_t limit = closing_limit(c);
+    uint64_t limit = sent_position(c);
     struct buf all = take_all(c);
     const struct auto_ack *acks = (const void *)all.data;
     for (uint32_t i = 0; i < count; i++)
         if (acks[i].deliveries != deliveries) append(c, &acks[i]);
-    for (uint32_t i = 0; i < count && acks[i].end < limit; i++)
+    for (uint32_t i = 0; i < count && acks[i].end <= limit; i++)
         if (acks[i].deliveries == deliveries) settle(&acks[i], SETTLE_ACK);
     buf_close(&all);
 }
@@ -121,12 +116,12 @@ static uint32_t count_kept(const struct conn *c, const struct auto_ack *acks, ui
     return count;
 }
 
-/* After a failure, the client may never read the messages that stay, so they are requeued with their channel. */
+/* The client may never read the messages that stay, so they are requeued with their channel. */
 void conn_withdraw_unsent(struct conn *c, bool is_orderly)
 {
     uint32_t count = c->auto_ack_count;
     if (!count) return;
-    uint64_t limit = conn_protocol_of(c)->never_repeats ? UINT64_MAX : is_orderly ? closing_limit(c) : 0;
+    uint64_t limit = conn_protocol_of(c)->never_repeats ? UINT64_MAX : is_orderly ? sent_position(c) : 0;
     struct buf all = take_all(c);
     const struct auto_ack *acks = (const void *)all.data;
     uint32_t kept = count_kept(c, acks, count, is_orderly);
@@ -136,7 +131,7 @@ void conn_withdraw_unsent(struct conn *c, bool is_orderly)
          * orderly close, the protocol has said what counts. */
         if (!is_orderly && !acks[i].deliveries->unacked.live) deliveries_leave(acks[i].deliveries, CLOSE_FAILS_NONE);
         if (i >= kept) settle(&acks[i], SETTLE_UNSEEN);
-        else if (acks[i].end < limit) settle(&acks[i], SETTLE_ACK);
+        else if (acks[i].end <= limit) settle(&acks[i], SETTLE_ACK);
     }
     buf_close(&all);
 }

@@ -137,14 +137,14 @@ static void many_waiting_acknowledgements_pause_the_deliveries(void **state)
     fixture_close(&f);
 }
 
-static void a_closing_channel_acknowledges_up_to_the_high_water_mark(void **state)
+static void a_closing_channel_acknowledges_only_what_the_kernel_has(void **state)
 {
     (void)state;
     struct fixture f;
     struct amqp_method close = amqp_method_of(AMQP_CHANNEL_CLOSE);
     fixture_open(&f);
-    f.h.settings.output_high_water = 2500;
     for (unsigned i = 0; i < 4; i++) deliver(&f, 1000);
+    write_some(&f, 2500);
     say(&f.h, 1, &close);
     write_some(&f, SIZE_MAX);
     assert_int_equal(count_outcomes(&f, SETTLE_ACK), 2);
@@ -167,7 +167,7 @@ static void an_orderly_close_keeps_the_replies(void **state)
     write_some(&f, SIZE_MAX);
     assert_int_equal(count_received(&f, &last_method), 3);
     assert_int_equal(last_method, AMQP_CONNECTION_CLOSE_OK);
-    assert_int_equal(count_outcomes(&f, SETTLE_ACK), 3);
+    assert_int_equal(count_outcomes(&f, UNSETTLED), 3); /* They are requeued, because the kernel did not have them at the close. */
     assert_int_equal(count_outcomes(&f, SETTLE_UNSEEN), 2);
     fixture_close(&f);
 }
@@ -207,7 +207,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_message_is_acknowledged_with_its_last_byte),
         cmocka_unit_test(many_waiting_acknowledgements_pause_the_deliveries),
-        cmocka_unit_test(a_closing_channel_acknowledges_up_to_the_high_water_mark),
+        cmocka_unit_test(a_closing_channel_acknowledges_only_what_the_kernel_has),
         cmocka_unit_test(an_orderly_close_keeps_the_replies),
         cmocka_unit_test(an_ending_connection_loses_nothing_and_repeats_little),
     };
