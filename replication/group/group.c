@@ -253,6 +253,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
     if (m.type == CORE_APPEND_ENTRIES_RESULT && m.term == g->lead_term) {
         if (!(g->answered >> (from & 63) & 1)) clock_member_answers(g);
         g->answered |= UINT64_C(1) << (from & 63);
+        g->reply_due_ms[from & 63] = 0;
         g->damage.closed_peers &= ~(UINT64_C(1) << (from & 63));
     }
     if (m.type == CORE_APPEND_ENTRIES_RESULT && m.rejected) flow_refused(g, from, m.rejected);
@@ -331,6 +332,12 @@ uint64_t group_deadline_ms(const struct group *g)
     return at;
 }
 
+/* A frozen follower stays connected for seconds, and in a quiet group it also stays up to date. */
+static bool is_unresponsive(const struct group *g, uint8_t node)
+{
+    return g->reply_due_ms[node & 63] && g->now_ms >= g->reply_due_ms[node & 63];
+}
+
 /* A node that has just started ignores the handover of a leader that it does not know yet, and nobody leads until that is
  * given up. */
 bool group_may_succeed(const struct group *g, const struct group_member *member)
@@ -338,7 +345,7 @@ bool group_may_succeed(const struct group *g, const struct group_member *member)
     uint8_t peer = member->node;
     return peer != g->params.node && peer != g->lost_data && member->role == GROUP_VOTER && !witness_is(g, peer) &&
            g->params.io->connected(g->params.io->self, peer) && g->answered >> (peer & 63) & 1 &&
-           !stall_peer_is_suspect(g, peer) && core_match_index(g->core, peer) > 0;
+           !is_unresponsive(g, peer) && !stall_peer_is_suspect(g, peer) && core_match_index(g->core, peer) > 0;
 }
 
 static bool is_near(const struct group *g, uint8_t node)
@@ -365,7 +372,7 @@ uint8_t group_best_successor(const struct group *g)
 
 int group_transfer_even_if_suspect(struct group *g, uint8_t node)
 {
-    if (!node || witness_is(g, node) || !is_near(g, node)) return ERR_BUSY;
+    if (!node || witness_is(g, node) || !is_near(g, node) || is_unresponsive(g, node)) return ERR_BUSY;
     if (flow_is_long(g, node)) return ERR_BUSY; /* nothing is accepted until the other one has it all */
     return core_transfer(g->core, node, g->now_ms);
 }

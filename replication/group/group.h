@@ -263,7 +263,7 @@ uint64_t group_deadline_ms(const struct group *g); /* when group_turn() is wante
 void group_node_dead(struct group *g, uint8_t node, uint64_t now_ms);
 /* Hands leadership over (0: to the best follower, and to one with damaged files only if there is no other). If `node` has
  * damaged files, the best follower without any takes its place. ERR_NOT_LEADER; ERR_BUSY when no such follower is connected,
- * caught up and has a working disk. */
+ * responsive, caught up and has a working disk. */
 int group_transfer(struct group *g, uint8_t node, uint64_t now_ms);
 /* Returns whether that follower has told this leader of damaged files a moment ago. */
 bool group_peer_is_damaged(const struct group *g, uint8_t node);

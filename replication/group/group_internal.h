@@ -253,6 +253,7 @@ struct group {
     uint64_t elected_ms;               /* when it won `lead_term` */
     uint64_t answered;       /* bit per node: has taken entries or a heartbeat of this term, in its present life */
     uint64_t sent_at_ms[64]; /* last AppendEntries per node */
+    uint64_t reply_due_ms[64]; /* per node: an election timeout after the first request since its last reply; 0: no request */
     struct flow flows[GROUP_MEMBERS_MAX];
     uint8_t hint_leader; /* for status */
 

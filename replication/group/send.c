@@ -53,9 +53,15 @@ void send_held(struct group *g)
     memmove(g->held, g->held + sent, g->held_count * sizeof *g->held);
 }
 
+static void expect_reply(struct group *g, uint8_t node)
+{
+    if (!g->reply_due_ms[node & 63]) g->reply_due_ms[node & 63] = g->now_ms + g->params.election_timeout_ms;
+}
+
 static void count_append(struct group *g, const struct core_message *m)
 {
     unsigned at = m->peer & 63;
+    expect_reply(g, m->peer);
     g->sent_at_ms[at] = g->now_ms;
     g->idle_members &= ~(UINT64_C(1) << at);
     if (m->commit > g->commit_told[at]) g->commit_told[at] = m->commit;
@@ -69,6 +75,7 @@ void send_plain(struct group *g, const struct core_message *m)
     witness_mark_vote(g, &marked);
     if (m->type == CORE_APPEND_ENTRIES) marked.degraded = g->degraded.is_reported;
     if (m->type == CORE_APPEND_ENTRIES) count_append(g, m);
+    if (m->type == CORE_TIMEOUT_NOW) expect_reply(g, m->peer);
     encode(g, marked, &head);
     send_head(g, m->peer, buf_slice(&head));
     buf_close(&head);

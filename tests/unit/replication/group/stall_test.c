@@ -155,6 +155,36 @@ static void a_handover_to_a_follower_that_stops_syncing_ends_after_an_election_t
     assert_int_equal(group_propose(b->group, (struct part){chunk, 0, chunk->size}), 0);
 }
 
+static void only_node_3_replies_for(struct bench *b, uint64_t ms)
+{
+    for (uint64_t end_ms = b->now_ms + ms; b->now_ms < end_ms;) acknowledge(b, 3);
+}
+
+static void a_frozen_follower_is_no_successor_although_it_is_up_to_date(void **state)
+{
+    struct bench *b = *state;
+    open_and_lead(b);
+    only_node_3_replies_for(b, b->params.election_timeout_ms + (2 * b->params.heartbeat_ms));
+    assert_int_equal(status(b).match_index[1], status(b).last_index);
+    assert_int_equal(group_transfer(b->group, 2, b->now_ms), ERR_BUSY);
+    assert_int_equal(group_transfer(b->group, 0, b->now_ms), 0);
+    assert_int_equal(b->handed_to, 3);
+}
+
+static void a_failed_handover_is_repeated_only_after_a_reply(void **state)
+{
+    struct bench *b = *state;
+    open_and_lead(b);
+    acknowledge(b, 2);
+    assert_int_equal(group_transfer(b->group, 2, b->now_ms), 0);
+    for (int i = 0; i < 1000; i++) {
+        acknowledge(b, 3);
+        assert_int_not_equal(group_transfer(b->group, 2, b->now_ms), 0);
+    }
+    acknowledge(b, 2);
+    assert_int_equal(group_transfer(b->group, 2, b->now_ms), 0);
+}
+
 static void a_stalled_follower_reports_it_and_does_not_stand_for_election(void **state)
 {
     struct bench *b = *state;
@@ -204,6 +234,8 @@ int main(void)
         TEST(a_stalled_leader_stays_if_the_followers_do_not_sync_either),
         TEST(leadership_does_not_go_to_a_follower_that_reports_a_stall),
         TEST(a_handover_to_a_follower_that_stops_syncing_ends_after_an_election_timeout),
+        TEST(a_frozen_follower_is_no_successor_although_it_is_up_to_date),
+        TEST(a_failed_handover_is_repeated_only_after_a_reply),
         TEST(a_stalled_follower_reports_it_and_does_not_stand_for_election),
         TEST(a_stalled_follower_still_gets_the_entries_that_clients_wait_for),
     };
