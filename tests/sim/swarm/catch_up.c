@@ -164,7 +164,6 @@ void catch_up_note(struct map_u64 *replicas, struct sim_node *n, const char *lin
     struct stored_before *before = map_u64_get(replicas, key);
     if (store_damaged_files(g->params.store)) before->is_valid = false;
     if (strstr(line, "transfer_begins")) record(before, g, node_queues(n, id));
-    if (exception_if("history-unproven", strstr(line, "have restarted since") != NULL)) before->is_valid = false;
     if (strstr(line, kept)) before->kept_bytes = strtoull(strstr(line, kept) + strlen(kept), NULL, 10);
     if (strstr(line, "transfer_installed") && !exception_if("transfer-unmeasured", !before->is_valid)) judge(n, before, g);
 }
