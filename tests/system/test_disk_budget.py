@@ -11,7 +11,7 @@ import pytest
 
 import kit
 from backup_kit import ctl, start
-from disk_kit import DISK_FREE_LIMIT, SMALL_BUDGET, small_disk
+from disk_kit import DISK_FREE_LIMIT, SMALL_BUDGET, pass_through, small_disk, small_disks
 from queue_kit import STREAM, fill, ready
 from resource_kit import MIB
 from standby_kit import bring_up, pair, two_sites, wait_caught_up
@@ -190,6 +190,42 @@ def test_space_is_kept_for_a_large_dead_letter():
                 event = worker.poll(kit.seconds(120))
                 assert len(event.body) == size
                 worker.ack(1, event.fields["delivery_tag"])
+
+
+def leave_free(node, size):
+    """Another program takes the rest of the disk."""
+    (node.dir / "data" / "other.log").write_bytes(bytes(max(0, free_bytes(node) - size)))
+
+
+def test_a_large_dead_letter_reaches_a_stream():
+    """No consumer empties a stream, but a move needs no empty target"""
+    bodies = [bytes(MIB), b"small"]
+    with with_small_disk(1) as (_, node), kit.connected(node) as client:
+        kit.declare(client, "dead", arguments=STREAM)
+        fill(client, "source", bodies, arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+        kit.wait_for("a checkpoint", lambda: segment_bytes(node) > MIB)
+        leave_free(node, DISK_FREE_LIMIT * 3 // 4)
+        kit.wait_for_log(node, "alarm set")
+        ctl(node, "set_policy", "release", "^source$", '{"max-length": 0}')
+        kit.wait_for("both messages", lambda: kit.queue_facts(node, "dead")["messages"] == len(bodies))
+
+
+def test_a_fan_out_reaches_clients_that_poll():
+    """All copies do not fit at once, and the queues have no consumers, but basic.get takes each copy away"""
+    bodies, received = [b"%*d" % (200000, number) for number in range(2)], {f"target-{number}": [] for number in range(20)}
+    with with_small_disk(1) as (_, node), kit.connected(node) as client:
+        declare_fan_out(client, len(received), {})
+        fill(client, "source", bodies, arguments={"x-dead-letter-exchange": "amq.fanout"})
+        leave_free(node, DISK_FREE_LIMIT * 5 // 8)
+        kit.wait_for_log(node, "alarm set")
+        ctl(node, "set_policy", "release", "^source$", '{"max-length": 0}')
+
+        def poll():
+            for queue, got in received.items():
+                got += kit.bodies_of(iter(lambda: kit.get(client, queue), None))
+            return all(got == bodies for got in received.values())
+
+        kit.wait_for("all copies", poll)
 
 
 def test_a_partial_purge_ends_the_alarm():
@@ -377,7 +413,7 @@ def test_a_returning_node_replaces_its_old_copy():
             kit.kill(small)
             client.call(1, "queue.purge", queue="backlog")
             kit.publish(client, "backlog", new, window=5)
-        (small.dir / "data" / "other.log").write_bytes(bytes(max(0, free_bytes(small) - DISK_FREE_LIMIT - 4 * MIB)))
+        leave_free(small, DISK_FREE_LIMIT + 4 * MIB)
         kit.kill(second)
         small.start()
         kit.wait_for("two attempts", lambda: kit.read_log(small).count("transfer_write_failed") > 1)
@@ -391,6 +427,39 @@ def test_a_returning_node_replaces_its_old_copy():
         kit.lead(cluster, "backlog", small)
         with kit.connected(small) as client:
             assert kit.bodies_of(kit.consume(client, "backlog", len(new), prefetch=10)) == new
+
+
+@pytest.mark.long
+def test_deduplication_keys_need_not_fit_twice():
+    """A returning node fetches all keys again, and has space for them only in place of its own"""
+    def send(numbers):
+        for number in numbers:
+            publisher.send("", b"", exchange="unique", headers={"x-deduplication-header": "%32d" % number})
+            publisher.settle(200)
+        publisher.settle()
+        return {client.call(1, "queue.purge", queue=queue).fields["message_count"] for queue in queues}
+
+    count, queues = 12000, [f"window-{number}" for number in range(40)]
+    settings = {"cluster.groups": 1, "wal.size": 4 * MIB}
+    with with_small_disk(3, settings) as (cluster, small), kit.connected(cluster.nodes[0]) as client:
+        publisher = kit.Publisher(client)
+        client.call(1, "exchange.declare", exchange="unique", type="x-message-deduplication", arguments={"x-cache-size": 2 * count})
+        for queue in queues:
+            kit.declare(client, queue)
+            client.call(1, "queue.bind", queue=queue, exchange="unique")
+        kit.declare(client, "traffic")
+        for first in range(0, count, 1000):
+            send(range(first, first + 1000))
+        kit.wait_for("the node is current", lambda: kit.has_all(small, "traffic"))
+        kit.kill(small)
+        send(range(count, count + 100))
+        for _ in range(12):
+            pass_through(client, 50)
+        leave_free(small, DISK_FREE_LIMIT + 2 * MIB)
+        small.start()
+        kit.wait_for_log(small, "replica rebuilt")
+        kit.lead(cluster, "traffic", small)
+        assert send([0, count // 2, count, 2 * count]) == {1}, "only the last key is new"
 
 
 def test_new_streams_leave_the_bound_of_a_returning_node():
@@ -436,6 +505,36 @@ def test_a_standby_keeps_its_limit(size):
             kit.publish(client, "", [bytes(size)] * (2 * MIB // size), exchange="amq.fanout")
             wait_for_advice(b.first, "Add space to that disk")
             assert free_bytes(b.first) >= DISK_FREE_LIMIT // 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("arguments", [{}, {**STREAM, "x-stream-max-segment-size-bytes": MIB}], ids=["queue", "stream"])
+def test_a_missed_base_copy_need_not_fit_twice(arguments):
+    """A standby's node fetches the unchanged backlog again, in place of its own copy"""
+    bodies = [b"%*d" % (100000, number) for number in range(200)]
+    with two_sites(1, 3, **{**SMALL_BUDGET, "cluster.groups": 1, "standby.wal_size": 8 * MIB}) as (a, b), kit.connected(a.first) as client:
+        *others, small = b.nodes
+        with small_disks(b.made, {small: "64m"}):
+            pair(a, b)
+            kit.declare(client, "traffic")
+            kit.declare(client, "backlog", arguments=arguments)
+            kit.publish(client, "backlog", bodies, window=5)
+            wait_caught_up(a, b)
+            kit.wait_for("the node has the backlog", lambda: free_bytes(small) < 40 * MIB)
+            kit.terminate(*b.nodes)
+            for _ in range(60):
+                pass_through(client, 20)
+            for node in others:
+                node.start()
+            kit.wait_for("the standby answers", lambda: b.first.get("/health/member")[0] == 200)
+            wait_caught_up(a, b)
+            leave_free(small, DISK_FREE_LIMIT + 2 * MIB)
+            small.start()
+            kit.wait_for_log(small, "replica rebuilt")
+            a.ctl("standby", "switchover")
+            b.wait_healthy()
+            kit.lead(b.made, "backlog", small)
+            assert kit.queue_facts(small, "backlog")["messages"] == len(bodies)
 
 
 def test_a_start_without_leaders_does_not_copy_the_log():

@@ -2,13 +2,14 @@
  *
  * Such a batch is a loan. It is repaid when the target holds no more messages than before, and its consumers, if any,
  * have finished one. Until then, only single messages follow, because nothing else would show that a consumer which rejects
- * them works again. They become ever rarer unless they are cheap. Those of a fan-out add to the data, so they need spare
- * space, and a target that consumes or has no dead letters pending.
+ * them works again. They become ever rarer unless they are cheap, or the space of the last one has come back. Those of a
+ * fan-out add to the data, so they need spare space, and a target that consumes or has no dead letters pending.
  *
  * These rules only save space for the lanes that drain the disk. The bound is kept by disk_credit_overdraw(), so a new
  * leader can begin without loans.
  *
- * Pure. A zeroed struct has no loan. `target` is as in node/queue/machine/target_state.h. */
+ * Pure. A zeroed struct has no loan. `target` is as in node/queue/machine/target_state.h, and `lendable` as in
+ * node/queue/mail/disk_offer.h. */
 #ifndef WARREN_NODE_QUEUE_LEADER_FORWARD_LOAN_H
 #define WARREN_NODE_QUEUE_LEADER_FORWARD_LOAN_H
 
@@ -16,15 +17,16 @@
 #include <stdint.h>
 
 struct forward_loan {
-    uint64_t target; /* before the last batch */
+    uint64_t target, lendable; /* before the last batch */
     uint64_t at_ms, pause_ms;
     uint32_t messages; /* of that batch */
 };
 
 /* Returns how many messages the lane may send now. The number doubles with each batch that is repaid. */
 uint32_t forward_loan_limit(const struct forward_loan *loan, uint64_t target, bool fans_out, bool has_spare,
-                            uint64_t now_ms);
+                            uint64_t lendable, uint64_t now_ms);
 /* Records a batch within that limit. It `is_cheap` if it adds only headers to the data, and the disk can spare those. */
-void forward_loan_take(struct forward_loan *loan, uint64_t target, uint32_t messages, bool is_cheap, uint64_t now_ms);
+void forward_loan_take(struct forward_loan *loan, uint64_t target, uint32_t messages, bool is_cheap, uint64_t lendable,
+                       uint64_t now_ms);
 
 #endif

@@ -237,9 +237,9 @@ static uint32_t loan_limit(const struct host *h, const struct sending_lane *lane
 {
     uint64_t share = lane->loan_cost * h->forwarding.sending.lanes.count;
     struct disk_offer offer = disk_credit_offer(h->broker, lane->group);
-    if (!(target & (TARGET_HAS_CONSUMERS | TARGET_DEAD_LETTERS)) && offer.spare < share) return 0;
+    if (!(target & (TARGET_HAS_CONSUMERS | TARGET_HAS_OUTLET)) && offer.spare < share) return 0;
     bool fans_out = queue_machine_lane_fans_out(h->queues, lane->target, lane->taken);
-    return forward_loan_limit(&lane->loan, target, fans_out, offer.spare >= lane->loan_cost / DISK_COST_WRITES,
+    return forward_loan_limit(&lane->loan, target, fans_out, offer.spare >= lane->loan_cost / DISK_COST_WRITES, offer.lendable,
                               h->broker->now_ms);
 }
 
@@ -448,8 +448,9 @@ static void warn_of_space(struct host *h, struct forward_peer *peer, uint64_t by
 
 /* Consumers cannot reach the messages of a lane, so these could keep a disk full for ever. A batch may therefore exceed the
  * grants, with its lane's share of the space or a single message. A move gives its space back when the source is compacted, so
- * it goes to any target while the overdraft lasts. Everything else is a loan. Empties the batch if the target has to be asked
- * first. */
+ * it goes to any target while the overdraft lasts. Its size does not matter unless other queues keep its record, because the space
+ * to forward the largest message lies beyond the overdraft. Everything else is a loan. Empties the batch if the target has to be
+ * asked first. */
 static bool launch_beyond_grants(struct host *h, struct sending_lane *lane, struct batch *batch, struct buf *targets)
 {
     struct broker *b = h->broker;
@@ -457,7 +458,7 @@ static bool launch_beyond_grants(struct host *h, struct sending_lane *lane, stru
     uint64_t cost = disk_cost_of(batch), all_lanes = cost * h->forwarding.sending.lanes.count;
     struct disk_offer offer = disk_credit_offer(b, lane->group);
     bool is_move = !batch->adds_copies && !quota_queue_keeps_copies(b, lane->target);
-    bool is_loan = !is_move || offer.overdraft < cost / count;
+    bool is_loan = !is_move || offer.overdraft < (batch->may_be_shared ? cost / count : 1);
     if (count > 1 && (is_loan ? offer.lendable / LOAN_PART : offer.overdraft) < all_lanes) return false;
     if (offer.lendable < cost) return false;
     lane->loan_cost = is_loan ? cost : 0;
@@ -469,7 +470,7 @@ static bool launch_beyond_grants(struct host *h, struct sending_lane *lane, stru
     }
     if (!disk_credit_overdraw(b, lane->group, cost)) return false;
     bool is_cheap = is_move && !batch->may_be_shared && offer.spare >= cost;
-    if (is_loan) forward_loan_take(&lane->loan, lane->drained, count, is_cheap, b->now_ms);
+    if (is_loan) forward_loan_take(&lane->loan, lane->drained, count, is_cheap, offer.lendable, b->now_ms);
     if (offer.overdraft < cost) warn_of_space(h, peer_of(h, lane), cost);
     launch(h, lane, batch->number, batch->commands.bytes.size, targets);
     lane->disk_cost = cost;

@@ -7,7 +7,7 @@
 enum {
     TARGET_IS_DRAINED = 1, /* It has no waiting messages, and keeps no copies. */
     TARGET_HAS_CONSUMERS = 2,
-    TARGET_DEAD_LETTERS = 4,
+    TARGET_HAS_OUTLET = 4,    /* It dead-letters, or a client polls it, so messages can leave without a consumer. */
     TARGET_IS_FORWARDING = 8, /* Some of its own dead letters are pending. */
     TARGET_HELD_SHIFT = 4,
     TARGET_CONSUMED_SHIFT = 32,

@@ -23,7 +23,7 @@ uint64_t queue_target_state(const struct queue *q)
 {
     bool is_drained = !q->ready && !q->delayed_count && !q->settings.is_log && !q->settings.keeps;
     unsigned flags = (is_drained ? TARGET_IS_DRAINED : 0) | (q->consumer_count ? TARGET_HAS_CONSUMERS : 0) |
-                     (q->settings.has_dead_letter_exchange ? TARGET_DEAD_LETTERS : 0) |
+                     (q->settings.has_dead_letter_exchange || q->is_polled ? TARGET_HAS_OUTLET : 0) |
                      (q->parts.pending ? TARGET_IS_FORWARDING : 0);
     uint64_t consumed = q->parts.ledger.removed[REMOVED_ACKED];
     for (int reason = REMOVED_REJECTED; reason < REMOVAL_REASONS; reason++) consumed += q->parts.ledger.removed[reason];

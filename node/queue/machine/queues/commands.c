@@ -51,9 +51,11 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     if (paused || limited || !next_for_get(m, q, port, &next, effects) ||
         (may_add_retry && (pacing_waits_for_retries(m, q, &next) || pacing_waits_for_targets(m, q, &next)))) {
         q->counts.get_empty++;
+        q->is_polled = true;
         reply(port, command, REPLY_EMPTY, NO_RESULT, effects);
         return;
     }
+    q->is_polled = false;
     CHECK(next.slot->state == SLOT_READY);
     if ((flags & GET_IF_SMALL) && next.slot->content.size > GET_SMALL_BYTES) {
         pacing_undo_choice(q, &next);

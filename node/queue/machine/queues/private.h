@@ -111,6 +111,7 @@ struct queue {
     uint32_t arrivals;                /* See window_note_arrival(). It is valid only in the entry ... */
     uint64_t arrivals_entry;          /* ... with this `entry_number`. */
     bool is_blocked_by_clients;       /* It is `blocked`, and larger windows would not help; not part of the state. */
+    bool is_polled;                   /* The last get has found nothing; not part of the state. */
     struct queue_hold hold;
     uint64_t orphaned;                /* unacknowledged messages of transactions without a client (transaction.h) */
     struct owed *owed;                /* NULL unless it owes dead letters without having an exchange (owed.h) */
