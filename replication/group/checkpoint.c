@@ -1,8 +1,9 @@
 /* Checkpoints of this replica. */
 #include "base/check.h"
 #include "base/fiber.h"
+#include "base/u64.h"
 #include "replication/group/cut.h"
-#include "replication/group/group_internal.h"
+#include "replication/group/snapshot_internal.h"
 #include "replication/group/space.h"
 #include "replication/log/room.h"
 #include "replication/store/transfer.h"
@@ -10,29 +11,12 @@
 #include "replication/store/run.h"
 #include "replication/store/sharing.h"
 
-/* The last entry that another member has or gets with its checkpoint, if it is on its way back: the library sends what
- * follows only while it knows that one's term. UINT64_MAX: nobody needs any, or the log does not reach so far any more. */
-static uint64_t wanted_from(const struct group *g, uint64_t first_index)
-{
-    uint64_t from = snapshot_wanted_from(g);
-    /* A few entries of an idle group keep every later file of the shard's log. */
-    bool waits_for_stuck = log_group_reach(g->params.log, g->params.id) < catch_up_bytes(g, g->urgent);
-    for (uint32_t i = 0; g->leading && i < g->member_count; i++) {
-        uint8_t node = g->members[i].node;
-        uint64_t match = core_match_index(g->core, node);
-        bool follows = node != g->params.node && match >= first_index && !space_peer_is_absent(g, node);
-        if (!waits_for_stuck && space_peer_is_stuck(g, node)) continue;
-        if (follows && match < from && g->params.io->connected(g->params.io->self, node)) from = match;
-    }
-    return from >= first_index ? from : UINT64_MAX;
-}
-
-/* Somebody will get this checkpoint soon, and go on from its last entry. */
-static bool is_left_behind(const struct group *g, uint64_t first_index)
+/* Somebody will get this checkpoint soon, and go on from its last entry, `index`. */
+static bool is_left_behind(const struct group *g, uint64_t index)
 {
     for (uint32_t i = 0; g->leading && i < g->member_count; i++) {
         uint8_t node = g->members[i].node;
-        bool behind = node != g->params.node && core_match_index(g->core, node) < first_index;
+        bool behind = node != g->params.node && core_match_index(g->core, node) < index;
         if (behind && g->params.io->connected(g->params.io->self, node)) return true;
     }
     return false;
@@ -58,25 +42,58 @@ static bool has_space_to_keep(const struct group *g, uint64_t index)
 
 /* Where the log may end for those who are on their way back: not if that is too far. A replica that is left behind so gets
  * another checkpoint, of which it has most. */
-static uint64_t keep_if_near(const struct group *g, uint64_t from, uint64_t wanted)
+static uint64_t keep_if_near(const struct group *g, uint64_t from, uint64_t wanted, uint64_t bytes_max)
 {
     uint64_t bytes = 0, at = from;
-    while (at > wanted && from - at < GROUP_CATCH_UP_ENTRIES && bytes < catch_up_bytes(g, g->urgent))
+    while (at > wanted && from - at < GROUP_CATCH_UP_ENTRIES && bytes < bytes_max)
         bytes += log_entry_size(g->params.log, g->params.id, --at);
     return at <= wanted && at < from && has_space_to_keep(g, at) ? at : from;
+}
+
+/* A replica continues from the last entry of the snapshot that it fetches. Even a short disk keeps what follows, because the next
+ * snapshot would need as much. */
+static uint64_t keep_for_transfers(const struct group *g, uint64_t from, uint64_t first_index)
+{
+    uint64_t kept = from;
+    for (unsigned i = 0; g->installs && i < GROUP_MEMBERS_MAX; i++) {
+        const struct outgoing *o = &g->installs->out[i];
+        if (!outgoing_is_awaited(g, o) || o->index < first_index) continue;
+        kept = u64_min(kept, keep_if_near(g, from, o->index, catch_up_bytes(g, g->urgent && !o->sent_ms)));
+    }
+    return kept;
+}
+
+/* A follower's last entry stays too, because the library sends what follows only while it knows that entry's term. */
+static uint64_t keep_for_followers(const struct group *g, uint64_t from, uint64_t first_index)
+{
+    uint64_t kept = from;
+    uint64_t usual_bytes = catch_up_bytes(g, g->urgent);
+    /* A few entries of an idle group keep every later file of the shard's log. */
+    bool waits_for_stuck = log_group_reach(g->params.log, g->params.id) < usual_bytes;
+    for (uint32_t i = 0; g->leading && i < g->member_count; i++) {
+        uint8_t node = g->members[i].node;
+        uint64_t match = core_match_index(g->core, node);
+        bool follows = node != g->params.node && match >= first_index && !space_peer_is_absent(g, node);
+        if (!waits_for_stuck && space_peer_is_stuck(g, node)) continue;
+        if (!follows || !g->params.io->connected(g->params.io->self, node)) continue;
+        uint64_t lag_bytes = g->installs ? g->installs->allowed_lag_bytes[node % DONE_NODES] : 0;
+        kept = u64_min(kept, keep_if_near(g, from, match, u64_min(usual_bytes + lag_bytes, GROUP_CATCH_UP_BYTES)));
+    }
+    return kept;
 }
 
 /* A standby or an archive that is left behind copies everything again. Their owner bounds the bytes that they keep. */
 static uint64_t keep_for_site(const struct group *g, uint64_t from, uint64_t wanted)
 {
     enum { SHARD_ENTRIES_MAX = 1 << 20 };
-    if (g->urgent || log_entry_count(g->params.log) >= SHARD_ENTRIES_MAX) return keep_if_near(g, from, wanted);
+    if (g->urgent || log_entry_count(g->params.log) >= SHARD_ENTRIES_MAX)
+        return keep_if_near(g, from, wanted, catch_up_bytes(g, g->urgent));
     return wanted < from ? wanted : from;
 }
 
 static uint64_t keep_for_others(const struct group *g, uint64_t from, uint64_t first_index)
 {
-    uint64_t for_replicas = keep_if_near(g, from, wanted_from(g, first_index));
+    uint64_t for_replicas = u64_min(keep_for_transfers(g, from, first_index), keep_for_followers(g, from, first_index));
     bool has_standby = g->cut.keep_index && g->cut.keep_index >= first_index;
     uint64_t for_standby = has_standby ? keep_for_site(g, from, g->cut.keep_index) : from;
     uint64_t archived = g->cut.archive_index > first_index ? g->cut.archive_index : first_index;
@@ -92,11 +109,11 @@ static uint64_t keep_from(const struct group *g, uint64_t index)
     uint64_t from = index + 1, bytes = 0;
     uint64_t bytes_max = trailing_bytes(g);
     uint32_t entries_max = g->params.trailing_entries ? g->params.trailing_entries : GROUP_TRAILING_ENTRIES;
-    if (g->relieving) return keep_for_others(g, from - is_left_behind(g, state.first_index), state.first_index);
-    while (from > state.first_index && index + 1 - from < entries_max && bytes < bytes_max &&
+    while (!g->relieving && from > state.first_index && index + 1 - from < entries_max && bytes < bytes_max &&
            !log_needs_space_of_entry(g->params.log, g->params.id, from - 1))
         bytes += log_entry_size(g->params.log, g->params.id, --from);
-    return keep_for_others(g, from, state.first_index);
+    from = keep_for_others(g, from, state.first_index);
+    return from > index && is_left_behind(g, index) ? index : from;
 }
 
 static void on_checkpoint(void *arg, const struct err *err);
@@ -116,8 +133,18 @@ static void settle(struct fiber *f, void *arg)
     g->params.machine.ops->checkpoint_done(g->params.machine.self, true, f);
 }
 
+/* A follower that has caught up must not fill a short disk when it becomes slow later. */
+static void end_allowed_lags(struct group *g)
+{
+    for (uint32_t i = 0; g->installs && g->leading && i < g->member_count; i++) {
+        uint8_t node = g->members[i].node;
+        if (core_match_index(g->core, node) >= g->checkpoint_index) g->installs->allowed_lag_bytes[node % DONE_NODES] = 0;
+    }
+}
+
 static void end(struct group *g)
 {
+    end_allowed_lags(g);
     g->checkpoint_running = false;
     uint64_t from = keep_from(g, g->checkpoint_index), unreadable = g->damage.log_index;
     if (from <= unreadable && unreadable <= g->checkpoint_index) from = unreadable + 1;

@@ -139,9 +139,7 @@ uint64_t snapshot_wanted_from(const struct group *g)
     uint64_t from = UINT64_MAX;
     for (unsigned i = 0; g->installs && i < GROUP_MEMBERS_MAX; i++) {
         const struct outgoing *o = &g->installs->out[i];
-        if (!o->source || o->closing || o->index >= from) continue;
-        /* A node without space ignores one offer after another, and a single old entry keeps the whole log of the shard. */
-        if (g->now_ms < o->used_ms + TRANSFER_STALL_MS || !stall_is_aside(g, o->node)) from = o->index;
+        if (outgoing_is_awaited(g, o) && o->index < from) from = o->index;
     }
     return from;
 }

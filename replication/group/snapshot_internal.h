@@ -83,6 +83,7 @@ struct installs {
     struct outgoing out[GROUP_MEMBERS_MAX];
     uint64_t last_id;
     uint64_t done_index[DONE_NODES]; /* by node ID: of the last checkpoint whose transfer that replica has ended */
+    uint64_t allowed_lag_bytes[DONE_NODES]; /* by node ID: further log that a short disk keeps, until that replica has caught up */
     struct incoming in;
     bool receiving;
     uint64_t again_ms; /* after one that could not be written: no other one before */
@@ -106,6 +107,8 @@ struct buf transfer_range_head(uint8_t type, uint64_t id, struct transfer_range 
 void outgoing_turn(struct group *g, struct outgoing *o);
 /* Offers the current checkpoint, unless an earlier one that reaches `least_index` is on its way. */
 void outgoing_offer_at_least(struct group *g, uint8_t node, uint64_t least_index);
+/* Returns whether `o` is open, and its receiver will need the entries that follow it. */
+bool outgoing_is_awaited(const struct group *g, const struct outgoing *o);
 void outgoing_close(struct outgoing *o);
 void outgoing_read(struct group *g, uint8_t from, uint64_t id, struct reader *r);
 void outgoing_done(struct group *g, uint8_t from, uint64_t id, uint32_t rejected_file); /* 0: none */

@@ -16,6 +16,12 @@ static struct outgoing *outgoing_to(struct group *g, uint8_t node)
     return NULL;
 }
 
+/* A node without space ignores one offer after another, and a single old entry keeps the whole log of the shard. */
+bool outgoing_is_awaited(const struct group *g, const struct outgoing *o)
+{
+    return o->source && !o->closing && (g->now_ms < o->used_ms + TRANSFER_STALL_MS || !stall_is_aside(g, o->node));
+}
+
 void outgoing_close(struct outgoing *o)
 {
     o->closing = true;
@@ -137,12 +143,17 @@ static void on_range_read(void *arg, struct transfer_range range, struct blob *b
     mem_free(a);
 }
 
-/* Of what the log keeps for those who are on their way back, the part that came since this checkpoint. */
-static uint64_t log_used_percent(struct group *g, struct outgoing *o)
+static uint64_t log_bytes_since(const struct group *g, struct outgoing *o)
 {
     while (o->counted < core_last_index(g->core))
         o->log_bytes += log_entry_size(g->params.log, g->params.id, ++o->counted);
-    uint64_t bytes = o->log_bytes * 100 / catch_up_bytes(g, g->params.saves_room && *g->params.saves_room);
+    return o->log_bytes;
+}
+
+/* Of what the log keeps for those who are on their way back, the part that came since this checkpoint. */
+static uint64_t log_used_percent(struct group *g, struct outgoing *o)
+{
+    uint64_t bytes = log_bytes_since(g, o) * 100 / catch_up_bytes(g, g->params.saves_room && *g->params.saves_room);
     uint64_t entries = (o->counted - o->index) * 100 / GROUP_CATCH_UP_ENTRIES;
     return bytes > entries ? bytes : entries;
 }
@@ -244,6 +255,8 @@ void outgoing_done(struct group *g, uint8_t from, uint64_t id, uint32_t rejected
     uint64_t *done_index = &installs(g)->done_index[from % DONE_NODES];
     if (g->leading && core_match_index(g->core, from) < *done_index && g->applied > g->snapshot_index) g->checkpoint_missed = true;
     *done_index = o->index;
+    /* The replica starts this far behind, and its lag grows until entries flow again. One that doubles it is not catching up. */
+    installs(g)->allowed_lag_bytes[from % DONE_NODES] = 2 * log_bytes_since(g, o);
     space_resume_peer(g, from);
     outgoing_close(o);
 }

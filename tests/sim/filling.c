@@ -237,7 +237,7 @@ void filling_turn(struct sim_shard *s)
         if ((alarms->spared & alarms->low_disks) >> other->member & 1) continue;
         if (other->running && (!bound || other->room.unanswered_bytes < bound)) bound = other->room.unanswered_bytes;
     }
-    engine_save_room(s->engine, n->room.near || alarms->low_disks);
+    engine_save_room(s->engine, n->room.near);
     engine_set_disk_free_limit(s->engine, n->disk_limit);
     engine_set_disk_spare(s->engine, n->room.spare_bytes, n->room.loan_bytes, &n->compactions);
     n->has_disk_loan |= s->engine->disk.has_taken_loan;

@@ -109,7 +109,7 @@ static void open_standby(struct engine *e)
         .read_executor = e->params.read_executor,
         .data_dir = e->params.data_dir,
         .spare_count = e->params.placement->spare_count,
-        .saves_space = &e->saves_room,
+        .saves_space = &e->is_short_of_space,
         .wal_bytes = e->params.standby_wal_bytes,
         .staged_bytes = e->params.standby_staged_bytes,
         .io = {e, send_to_site, on_adopts, on_applied_source},

@@ -123,9 +123,9 @@ uint64_t engine_deadline_ms(const struct engine *e);
 uint64_t engine_now_ms(const struct engine *e);  /* of this turn */
 uint64_t engine_look_at_clock(struct engine *e); /* between turns */
 
-/* This disk or another one of the cluster is near its limit: the log is kept short, and checkpoints are written as soon as
- * files can go with them. */
-void engine_save_room(struct engine *e, bool save);
+/* Sets whether this node's disk is near its limit, so that the log is kept short. Checkpoints are written as soon as files can go
+ * with them, then and during the disk alarm of any node. Call it after each update of the alarms. */
+void engine_save_room(struct engine *e, bool is_short);
 /* Sets the free disk space, in bytes, that filling a new replica must leave. */
 void engine_set_disk_free_limit(struct engine *e, uint64_t bytes);
 /* Derives the shard's memory budgets from the node's watermark in bytes. 0 means that there is none. */

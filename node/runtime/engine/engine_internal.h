@@ -159,7 +159,7 @@ struct engine {
     uint64_t second_at_ms, log_shrink_at_ms, log_retry_at_ms, trim_at_ms, lead_check_at_ms;
     uint64_t saved_topology_index, save_topology_at_ms; /* of a single node */
     uint64_t work_left; /* struct group_params */
-    bool saves_room;
+    bool is_short_of_space, saves_room; /* See engine_save_room(): this disk; this one or another. */
     uint64_t memory_watermark, unsaved_max; /* memory.c; 0: no bound */
     uint64_t slots_check_at_ms; /* memory.c */
     struct store_disk disk;

@@ -32,8 +32,8 @@ void trimming_second(struct engine *e)
 {
     uint64_t limit = e->params.log_bytes_max;
     uint64_t few = LOG_FILES_SAVING * e->params.log_file_size;
-    if (e->saves_room && few < limit) limit = few;
-    log_tighten(e->log, e->saves_room);
+    if (e->is_short_of_space && few < limit) limit = few;
+    log_tighten(e->log, e->is_short_of_space);
     for (uint32_t id = 0; id < e->params.placement->group_count; id++) {
         bool is_far_back = log_total_bytes(e->log) > limit && log_group_reach(e->log, id) > limit / 2;
         if (is_far_back || log_needs_space_of(e->log, id)) release_entries(e, id);
@@ -50,7 +50,7 @@ void trimming_second(struct engine *e)
 
 static void release_entries(struct engine *e, uint32_t id)
 {
-    if (!e->groups[id].group || !group_relieve(e->groups[id].group, e->saves_room)) move_entries(e, id);
+    if (!e->groups[id].group || !group_relieve(e->groups[id].group, e->is_short_of_space)) move_entries(e, id);
 }
 
 /* A replica can release its last entries only while it is open, and only after a new entry from its leader. A short disk cannot wait
@@ -66,7 +66,7 @@ static void move_entries(struct engine *e, uint32_t id)
     if (e->now_ms < e->move_again_ms || bytes > log_group_reach(e->log, id) / MOVE_GAIN_MIN) return;
     if (has_older_entries(e, id)) return;
     /* After a start, no group has a leader yet. Copying all their entries could take the space that elections need. */
-    if (e->saves_room && bytes > MOVE_SMALL_BYTES) {
+    if (e->is_short_of_space && bytes > MOVE_SMALL_BYTES) {
         uint64_t share = e->disk.spare_bytes / e->params.shard_count;
         if (e->disk.spare_bytes && bytes > share / (has_leader ? 1 : MOVE_GAIN_MIN)) return;
         e->move_again_ms = e->now_ms + MOVE_PAUSE_MS;

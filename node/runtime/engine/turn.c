@@ -87,9 +87,11 @@ static void each_second(struct engine *e)
     replicas_ask(e);
 }
 
-void engine_save_room(struct engine *e, bool save)
+void engine_save_room(struct engine *e, bool is_short)
 {
-    e->saves_room = save;
+    e->is_short_of_space = is_short;
+    /* Also where there is plenty: a node whose disk is low may need our checkpoint, without what consumers have taken. */
+    e->saves_room = is_short || e->broker->alarms.low_disks;
 }
 
 void engine_set_disk_free_limit(struct engine *e, uint64_t bytes)

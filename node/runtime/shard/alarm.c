@@ -243,8 +243,7 @@ void alarm_look(struct shard *s)
     atomic_store_explicit(&s->transfer_waits, engine_transfer_waits_for_space(s->engine), memory_order_relaxed);
     const struct alarm_state *alarms = &shard_broker(s)->alarms;
     apply_alarms(s);
-    /* Also where there is plenty: a node whose disk is low may need our checkpoint, without what consumers have taken. */
-    engine_save_room(s->engine, node_limit_any(s->node, NODE_LIMIT_DISK_NEAR) || alarms->low_disks);
+    engine_save_room(s->engine, node_limit_any(s->node, NODE_LIMIT_DISK_NEAR));
     bool is_watched = node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED);
     engine_set_disk_free_limit(s->engine, is_watched ? node_limit_any(s->node, NODE_LIMIT_DISK) : 0);
     broker_bound_unanswered(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_UNANSWERED));

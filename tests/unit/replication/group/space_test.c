@@ -1,4 +1,5 @@
 /* A follower that is behind takes only the entries that fit on its disk. It has more space if its group needs it. */
+#include "replication/group/snapshot_internal.h"
 #include "replication/store/store_internal.h"
 #include "tests/unit/replication/group/group_bench.h"
 
@@ -360,6 +361,88 @@ static void a_short_disk_keeps_no_old_file_for_a_follower(void **state)
     assert_true(first_after_relief(b) > stored + 3);
 }
 
+/* Without that entry, no later checkpoint could keep the log for the follower that fetches this one. */
+static void a_short_disk_keeps_the_last_entry_of_a_checkpoint_for_a_follower(void **state)
+{
+    struct bench *b = *state;
+    struct log_group_state log;
+    leave_old_entries(b);
+    log_avoid_allocation(b->log, true);
+    assert_int_equal(group_checkpoint(b->group), 0);
+    turn(b);
+    turn(b);
+    log_group_state(b->log, GROUP, &log);
+    assert_int_equal(log.first_index, status(b).snapshot_index);
+}
+
+enum { ENTRIES_DURING_TRANSFER = 8 };
+
+static void commit_without_third(struct bench *b, int count)
+{
+    for (int i = 0; i < count; i++) {
+        propose(b, KIB);
+        acknowledge(b, PEER);
+    }
+}
+
+static void receive_from_third(struct bench *b, struct buf message)
+{
+    struct blob *blob = blob_copy(message.data, message.size);
+    group_receive(b->group, THIRD, GROUP_MESSAGE_TRANSFER, blob, 0, blob->size, b->now_ms);
+    blob_unref(blob);
+    buf_close(&message);
+    turn(b);
+}
+
+/* The third follower begins to fetch a snapshot, while the group writes more than its trailing bytes. Returns the snapshot's index. */
+static uint64_t begin_slow_transfer(struct bench *b)
+{
+    b->params.trailing_bytes = KIB;
+    open_and_lead(b);
+    commit_without_third(b, 3);
+    first_after_relief(b);
+    snapshot_offer(b->group, THIRD);
+    uint64_t index = status(b).snapshot_index;
+    receive_from_third(b, transfer_range_head(TRANSFER_READ, b->transfer, (struct transfer_range){.size = 1}));
+    commit_without_third(b, ENTRIES_DURING_TRANSFER);
+    return index;
+}
+
+static uint64_t install_slowly(struct bench *b)
+{
+    uint64_t index = begin_slow_transfer(b);
+    say(b, THIRD, (struct core_message){.type = CORE_APPEND_ENTRIES_RESULT, .term = status(b).term, .last_log_index = index});
+    receive_from_third(b, transfer_head(TRANSFER_DONE, b->transfer));
+    return index;
+}
+
+static void a_short_disk_keeps_what_follows_a_snapshot_in_transfer(void **state)
+{
+    uint64_t index = begin_slow_transfer(*state);
+    assert_true(first_after_relief(*state) <= index);
+}
+
+static void a_follower_may_double_the_lag_that_its_snapshot_has_left(void **state)
+{
+    struct bench *b = *state;
+    uint64_t index = install_slowly(b);
+    commit_without_third(b, ENTRIES_DURING_TRANSFER - 1);
+    assert_true(first_after_relief(b) <= index);
+    commit_without_third(b, 3);
+    assert_true(first_after_relief(b) > index);
+}
+
+static void a_follower_that_has_caught_up_gets_the_usual_lag(void **state)
+{
+    struct bench *b = *state;
+    install_slowly(b);
+    acknowledge(b, THIRD);
+    uint64_t stored = status(b).last_index;
+    first_after_relief(b);
+    commit_without_third(b, 3);
+    assert_true(first_after_relief(b) > stored);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up_with_space, tear_down)
 
 int main(void)
@@ -381,6 +464,10 @@ int main(void)
         T(entries_for_a_silent_follower_are_marked),
         T(a_stalled_follower_does_not_hold_the_log_of_the_shard),
         T(a_short_disk_keeps_no_old_file_for_a_follower),
+        T(a_short_disk_keeps_the_last_entry_of_a_checkpoint_for_a_follower),
+        T(a_short_disk_keeps_what_follows_a_snapshot_in_transfer),
+        T(a_follower_may_double_the_lag_that_its_snapshot_has_left),
+        T(a_follower_that_has_caught_up_gets_the_usual_lag),
     };
     group_library_init();
     return cmocka_run_group_tests(tests, NULL, NULL);
