@@ -3,8 +3,10 @@
 import contextlib
 import pathlib
 import tempfile
+import threading
 
 import pytest
+import stomp as stomp_py
 
 import kit
 import amqp
@@ -115,6 +117,70 @@ def test_consumers_that_do_not_read(size, stops):
             assert len(received + kept) <= len(published) + repeats_max, f"{queue} has repeated messages"
 
 
+def send_without_reading(connection, method, **fields):
+    connection.send(1, method, **fields)
+    connection._socket.setblocking(True)
+    connection._socket.sendall(connection._out)     # flush() would also read.
+    connection._out.clear()
+    connection._socket.setblocking(False)
+
+
+class BusyListener(stomp_py.ConnectionListener):
+    """It takes no message until `is_free` is set."""
+
+    def __init__(self):
+        self.bodies, self.is_free, self.has_receipt = [], threading.Event(), threading.Event()
+
+    def on_message(self, frame):
+        self.is_free.wait(kit.PATIENCE)
+        self.bodies.append(frame.body)
+
+    def on_receipt(self, frame):
+        self.has_receipt.set()
+
+
+def wait_until_stalled(node, queue):
+    """Waits until the kernel takes no more of the queue's messages."""
+    last = [None]
+
+    def is_stalled():
+        facts = kit.queue_facts(node, queue)
+        before, last[0] = last[0], (facts["messages"], facts["messages_unacknowledged"])
+        return before == last[0] and facts["messages_unacknowledged"] > 1
+    kit.wait_for("messages wait in the node's output", is_stalled)
+
+
+def test_closing_with_a_backlog():
+    """stomp.py gets nothing twice around its DISCONNECT, and an error on a channel does not fail the messages that wait"""
+    published = [body.ljust(200000) for body in kit.numbered(BACKLOG_BYTES // 200000)]
+    with serving(Amqp091) as (_, node):
+        fill(node, "jobs", published)
+        listener, client = BusyListener(), stomp_py.Connection12([node.stomp], vhost="/", auto_decode=False)
+        client.set_listener("", listener)
+        client.connect("guest", "guest", wait=True)
+        client.subscribe("/amq/queue/jobs", id="1")
+        wait_until_stalled(node, "jobs")
+        client.send_frame("DISCONNECT", {"receipt": "r"})   # disconnect() would wait for the listener.
+        listener.is_free.set()
+        assert listener.has_receipt.wait(kit.PATIENCE)
+        kept = drain(node, "jobs")
+        assert kept and [body.strip() for body in listener.bodies + kept] == [body.strip() for body in published]
+
+        fill(node, "limited", [], arguments={"x-queue-type": "quorum", "x-delivery-limit": 0, "x-dead-letter-exchange": "",
+                                             "x-dead-letter-routing-key": "target"})
+        connection = kit.connect(node, heartbeat=0)
+        send_without_reading(connection, "basic.consume", queue="limited", no_ack=True)
+        with kit.connected(node) as publisher:      # With much more output, the node would read no further method.
+            while kit.queue_facts(node, "limited")["messages_unacknowledged"] < 8:
+                kit.publish(publisher, "limited", published[:1])
+        wait_until_stalled(node, "limited")
+        send_without_reading(connection, "queue.declare", queue="missing", passive=True)
+        kit.wait_for("the requeue", lambda: kit.queue_facts(node, "limited")["messages_unacknowledged"] == 0)
+        kit.wait_for("the dead letter", lambda: kit.queue_facts(node, "target")["messages"])
+        assert kit.queue_facts(node, "target")["messages"] == 1, "Only the message that has begun to leave has failed."
+        connection.abort()
+
+
 def declare_with_limit(node, limit, bodies):
     fill(node, "jobs", bodies, arguments={"x-queue-type": "quorum", "x-delivery-limit": limit})
 
@@ -125,11 +191,7 @@ def test_a_poison_message_reaches_its_limit():
         declare_with_limit(node, 1, [bytes(15_000_000)])
         for _ in range(2):
             with kit.connected(node, heartbeat=0) as connection:
-                connection.send(1, "basic.consume", queue="jobs", no_ack=True)
-                connection._socket.setblocking(True)
-                connection._socket.sendall(connection._out)     # flush() would also read.
-                connection._out.clear()
-                connection._socket.setblocking(False)
+                send_without_reading(connection, "basic.consume", queue="jobs", no_ack=True)
                 kit.wait_for("the delivery", lambda: kit.queue_facts(node, "jobs").get("messages_unacknowledged") == 1)
         kit.wait_for("the message is dropped", lambda: kit.queue_facts(node, "jobs").get("messages") == 0)
 

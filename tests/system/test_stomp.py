@@ -186,6 +186,7 @@ def test_disconnect_waits_for_slow_reader():
             while message := kit.get(amqp, f"q{count}"):
                 messages.append(message)
             assert (len({one.body for one in messages}), last.command) == (count, "RECEIPT"), "the messages, and the last frame"
+            assert len(messages) == count, "Some messages have arrived twice."
 
 
 def test_consumer_gauge():

@@ -61,6 +61,7 @@ void deliveries_set_limit(struct deliveries *d, uint32_t limit)
 void deliveries_leave(struct deliveries *d, enum orderly_close kind)
 {
     const struct backend *backend = d->publisher->principal->backend;
+    d->is_leaving = true;
     if (backend->orderly) backend->orderly(backend->self, d->publisher->channel, kind);
 }
 

@@ -22,6 +22,7 @@ struct deliveries {
     uint32_t batched;            /* Settlements since the last flush. */
     uint32_t limit;              /* The prefetch of the whole channel; 0: none. */
     uint32_t strictest_prefetch; /* Of the consumers that it has had; 0: none had one. */
+    bool is_leaving;             /* deliveries_leave() has been called. */
 };
 
 /* Frees the memory that is not in use. */

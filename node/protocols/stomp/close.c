@@ -6,6 +6,7 @@
 
 enum {
     ERROR_BODY_SIZE = 1024,
+    LAST_MESSAGES_TIMEOUT_MS = 30000,
 };
 
 void stomp_release(struct conn *conn)
@@ -19,11 +20,20 @@ void stomp_release(struct conn *conn)
     s->stats.channels_closed++;
 }
 
+/* A client that waits for the receipt of its DISCONNECT processes the messages before it. */
+static bool sends_last_messages(struct stomp_session *s)
+{
+    if (!s->request.owes_receipt || s->conn.hung_up) return false;
+    if (!s->leaves_at_ms) s->leaves_at_ms = s->conn.now_ms + LAST_MESSAGES_TIMEOUT_MS;
+    return s->conn.now_ms < s->leaves_at_ms && conn_sends_last_messages(&s->conn);
+}
+
 enum stomp_progress stomp_on_disconnect(struct stomp_session *s, const struct stomp_frame *f)
 {
     (void)f;
     if (confirms_outstanding(&s->publisher.confirms)) return STOMP_BLOCKED;
     if (s->channel) deliveries_leave(&s->deliveries, CLOSE_FAILS_OLDEST);
+    if (sends_last_messages(s)) return STOMP_BLOCKED;
     struct slice receipt = stomp_take_receipt(s);
     if (receipt.data) stomp_put_receipt(&s->conn.last_frame, receipt);
     conn_leave(&s->conn, CONN_LEAVE_TIMEOUT_MS);

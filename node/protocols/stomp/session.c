@@ -11,7 +11,8 @@ const char *const stomp_subprotocols[] = {"v12.stomp", "v11.stomp", "v10.stomp",
 
 static uint64_t deadline_ms(const struct conn *conn)
 {
-    return conn_earlier(UINT64_MAX, stomp_of(&conn->session)->receipts.check_at_ms);
+    const struct stomp_session *s = stomp_of(&conn->session);
+    return conn_earlier(conn_earlier(UINT64_MAX, s->receipts.check_at_ms), s->leaves_at_ms);
 }
 
 /* Frees the buffers that are empty, or all of them. */

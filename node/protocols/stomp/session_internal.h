@@ -136,6 +136,7 @@ struct stomp_session {
     struct stomp_transactions transactions;
 
     uint32_t send_beat_ms, expect_beat_ms; /* 0: no heart-beats. */
+    uint64_t leaves_at_ms;                 /* When a DISCONNECT stops waiting for unsent messages; 0: none waits. */
 
     struct session_stats stats;
     struct counts counts;

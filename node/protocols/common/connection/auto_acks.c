@@ -86,52 +86,80 @@ static struct buf take_all(struct conn *c)
     return all;
 }
 
-/* Unsent messages stay in the output, but are requeued with their channel. A client discards them while it closes, and a
- * crash would lose them. */
-void conn_finish_auto_acks(struct conn *c, const struct deliveries *deliveries)
-{
-    uint32_t count = c->auto_ack_count;
-    if (!count) return;
-    uint64_t limit = sent_position(c);
-    struct buf all = take_all(c);
-    const struct auto_ack *acks = (const void *)all.data;
-    for (uint32_t i = 0; i < count; i++)
-        if (acks[i].deliveries != deliveries) append(c, &acks[i]);
-    for (uint32_t i = 0; i < count && acks[i].end <= limit; i++)
-        if (acks[i].deliveries == deliveries) settle(&acks[i], SETTLE_ACK);
-    buf_close(&all);
-}
-
 static uint64_t start_of(const struct auto_ack *ack)
 {
     return ack->end - ack->size;
 }
 
+/* Does nothing for a message that has begun to leave. The close of its channel requeues that one, and may count it as failed,
+ * because it can be the reason for the close. */
+static void requeue_uncounted(const struct auto_ack *ack, uint64_t sent)
+{
+    if (start_of(ack) >= sent) settle(ack, SETTLE_RELEASE);
+}
+
+/* The queue sends more before the close reaches it. None of that may count against a delivery limit. If the client has asked
+ * for the close, the protocol has said what counts. */
+static void limit_failures(struct deliveries *deliveries, enum orderly_close kind)
+{
+    if (!deliveries->is_leaving && !deliveries->unacked.live) deliveries_leave(deliveries, kind);
+}
+
+/* Unsent messages stay in the output, but are requeued. A client discards them while it closes, and a crash would lose them. */
+void conn_finish_auto_acks(struct conn *c, const struct deliveries *deliveries)
+{
+    uint32_t count = c->auto_ack_count;
+    if (!count) return;
+    uint64_t sent = sent_position(c);
+    struct buf all = take_all(c);
+    const struct auto_ack *acks = (const void *)all.data;
+    for (uint32_t i = 0; i < count; i++)
+        if (acks[i].deliveries != deliveries) append(c, &acks[i]);
+    for (uint32_t i = 0; i < count; i++) {
+        if (acks[i].deliveries != deliveries) continue;
+        limit_failures(acks[i].deliveries, CLOSE_FAILS_OLDEST);
+        if (acks[i].end <= sent) settle(&acks[i], SETTLE_ACK);
+        else requeue_uncounted(&acks[i], sent);
+    }
+    buf_close(&all);
+}
+
 /* Returns how many messages stay in the output. One that has begun to leave does, so that the last frame can follow it. */
 static uint32_t count_kept(const struct conn *c, const struct auto_ack *acks, uint32_t count, bool keeps_replies)
 {
-    uint64_t earliest = conn_output_earliest_cut(c), end = conn_output_end(c);
+    uint64_t earliest = conn_output_earliest_cut(c), end = c->cut_at ? c->cut_at : conn_output_end(c);
+    while (count && acks[count - 1].end > end) count--;
     while (count && start_of(&acks[count - 1]) >= earliest && (!keeps_replies || acks[count - 1].end == end))
         end = start_of(&acks[--count]);
     return count;
 }
 
-/* The client may never read the messages that stay, so they are requeued with their channel. */
+bool conn_sends_last_messages(struct conn *c)
+{
+    if (!c->auto_ack_count) return false;
+    const struct auto_ack *acks = first_ack(c);
+    if (!c->cut_at) {
+        uint32_t kept = count_kept(c, acks, c->auto_ack_count, true);
+        conn_output_cut(c, kept < c->auto_ack_count ? start_of(&acks[kept]) : conn_output_end(c));
+    }
+    return acks[0].end <= c->cut_at;
+}
+
+/* The client may never read the messages that stay, so they are requeued too. */
 void conn_withdraw_unsent(struct conn *c, bool is_orderly)
 {
     uint32_t count = c->auto_ack_count;
     if (!count) return;
-    uint64_t limit = conn_protocol_of(c)->never_repeats ? UINT64_MAX : is_orderly ? sent_position(c) : 0;
+    uint64_t sent = sent_position(c), limit = conn_protocol_of(c)->never_repeats ? UINT64_MAX : is_orderly ? sent : 0;
     struct buf all = take_all(c);
     const struct auto_ack *acks = (const void *)all.data;
     uint32_t kept = count_kept(c, acks, count, is_orderly);
-    if (kept < count) conn_output_cut(c, start_of(&acks[kept]));
+    if (kept < count && (!c->cut_at || start_of(&acks[kept]) < c->cut_at)) conn_output_cut(c, start_of(&acks[kept]));
     for (uint32_t i = 0; i < count; i++) {
-        /* The queue sends more before the close reaches it. None of that may count against a delivery limit. After an
-         * orderly close, the protocol has said what counts. */
-        if (!is_orderly && !acks[i].deliveries->unacked.live) deliveries_leave(acks[i].deliveries, CLOSE_FAILS_NONE);
+        limit_failures(acks[i].deliveries, is_orderly ? CLOSE_FAILS_OLDEST : CLOSE_FAILS_NONE);
         if (i >= kept) settle(&acks[i], SETTLE_UNSEEN);
         else if (acks[i].end <= limit) settle(&acks[i], SETTLE_ACK);
+        else requeue_uncounted(&acks[i], sent);
     }
     buf_close(&all);
 }

@@ -293,6 +293,9 @@ void conn_acknowledge_sent(struct conn *c);
 /* Ends the waiting for a channel that closes while the client goes on reading. Call it before the channel's last
  * deliveries_flush(). */
 void conn_finish_auto_acks(struct conn *c, const struct deliveries *deliveries);
+/* Ends the output for a client that has asked for the close and reads on. Returns true until the kernel has the messages that
+ * cannot be withdrawn, which the client would otherwise get twice. Only the last frame can follow. */
+bool conn_sends_last_messages(struct conn *c);
 /* Takes the messages that wait for their acknowledgement out of the output, and returns them to their queues with the
  * next deliveries_flush(). The connection must end. The replies behind them are discarded too, unless the client has
  * asked for the close: it would take the last frame to mean that none of its requests has failed. */

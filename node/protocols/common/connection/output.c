@@ -156,7 +156,7 @@ void session_drained(struct session *s, uint64_t now_ms)
 bool conn_wants_deliveries(const struct session *session)
 {
     const struct conn *c = conn_of(session);
-    return conn_output_size(c) < conn_high_water(c) && c->auto_ack_count < CONN_AUTO_ACKS_MAX;
+    return conn_output_size(c) < conn_high_water(c) && c->auto_ack_count < CONN_AUTO_ACKS_MAX && !c->cut_at;
 }
 
 void conn_emit(struct conn *c, size_t start)

@@ -148,7 +148,8 @@ static void a_closing_channel_acknowledges_only_what_the_kernel_has(void **state
     say(&f.h, 1, &close);
     write_some(&f, SIZE_MAX);
     assert_int_equal(count_outcomes(&f, SETTLE_ACK), 2);
-    assert_int_equal(count_outcomes(&f, UNSETTLED), 2);
+    assert_int_equal(f.outcomes[3], UNSETTLED); /* It has begun to leave, so the close decides whether it counts. */
+    assert_int_equal(f.outcomes[4], SETTLE_RELEASE);
     fixture_close(&f);
 }
 
@@ -167,7 +168,7 @@ static void an_orderly_close_keeps_the_replies(void **state)
     write_some(&f, SIZE_MAX);
     assert_int_equal(count_received(&f, &last_method), 3);
     assert_int_equal(last_method, AMQP_CONNECTION_CLOSE_OK);
-    assert_int_equal(count_outcomes(&f, UNSETTLED), 3); /* They are requeued, because the kernel did not have them at the close. */
+    assert_int_equal(count_outcomes(&f, SETTLE_RELEASE), 3); /* The kernel did not have them at the close. */
     assert_int_equal(count_outcomes(&f, SETTLE_UNSEEN), 2);
     fixture_close(&f);
 }
