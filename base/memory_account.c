@@ -50,11 +50,6 @@ uint64_t memory_account_total(const struct memory_account *a, enum memory_use us
     return a->totals ? atomic_load(&a->totals->held_bytes[use]) : a->held_bytes[use];
 }
 
-static uint64_t minus(uint64_t bytes, uint64_t taken)
-{
-    return bytes - u64_min(bytes, taken);
-}
-
 static uint64_t measure(struct memory_account *a, uint64_t now_ms)
 {
     if (now_ms >= a->measure_at_ms) {
@@ -69,12 +64,12 @@ static uint64_t used_bytes(struct memory_account *a, uint64_t now_ms)
 {
     uint64_t not_resident = memory_account_total(a, USE_RESERVED) + memory_account_total(a, USE_SOCKETS);
     uint64_t checkpoints = memory_account_total(a, USE_UNACKED) / CHECKPOINT_DIVISOR; /* Half the reserve is for them. */
-    return measure(a, now_ms) + not_resident + minus(checkpoints, a->assured_bytes);
+    return measure(a, now_ms) + not_resident + u64_minus(checkpoints, a->assured_bytes);
 }
 
 uint64_t memory_account_free_bytes(struct memory_account *a, uint64_t now_ms)
 {
-    return a->usable_bytes ? minus(a->usable_bytes, used_bytes(a, now_ms)) : MEMORY_UNLIMITED;
+    return a->usable_bytes ? u64_minus(a->usable_bytes, used_bytes(a, now_ms)) : MEMORY_UNLIMITED;
 }
 
 bool memory_account_fits(struct memory_account *a, uint64_t returned_bytes, uint64_t now_ms)
@@ -90,13 +85,13 @@ bool memory_account_is_short(struct memory_account *a, uint64_t now_ms)
 /* Returns what is left of the half that small owners share. */
 static uint64_t left_of_reserve(struct memory_account *a, uint64_t now_ms)
 {
-    return u64_min(minus(a->usable_bytes + a->assured_bytes, used_bytes(a, now_ms)), a->assured_bytes);
+    return u64_min(u64_minus(a->usable_bytes + a->assured_bytes, used_bytes(a, now_ms)), a->assured_bytes);
 }
 
 uint64_t memory_account_allowance(struct memory_account *a, enum memory_use use, uint64_t now_ms)
 {
     uint64_t total = memory_account_total(a, use);
-    uint64_t assured = minus(a->assured_bytes, total);
+    uint64_t assured = u64_minus(a->assured_bytes, total);
     /* No owner holds more than the total, so none can have reached an allowance above it. */
     if (!a->usable_bytes || total < MEMORY_ALLOWANCE_FACTOR * assured) return MEMORY_UNLIMITED;
     /* Dozens of large owners leave nothing free, and that must not stop the small ones. */
@@ -119,9 +114,9 @@ uint64_t memory_account_object_allowance(struct memory_account *a, struct memory
     uint64_t extra = objects.is_small_client ? a->assured_bytes / 2 : 0;
     uint64_t usable = a->usable_bytes + extra;
     if (!a->usable_bytes || measure(a, now_ms) < usable) return MEMORY_UNLIMITED;
-    uint64_t measured_room = minus(usable + a->assured_bytes, measure(a, now_ms));
-    uint64_t estimated_room = minus(usable + (2 * a->assured_bytes), objects.all_bytes);
-    uint64_t assured = minus(a->assured_bytes + extra, objects.kind_bytes);
+    uint64_t measured_room = u64_minus(usable + a->assured_bytes, measure(a, now_ms));
+    uint64_t estimated_room = u64_minus(usable + (2 * a->assured_bytes), objects.all_bytes);
+    uint64_t assured = u64_minus(a->assured_bytes + extra, objects.kind_bytes);
     return MEMORY_ALLOWANCE_FACTOR * u64_max(u64_max(measured_room, estimated_room), assured);
 }
 
@@ -129,6 +124,6 @@ uint64_t memory_account_object_limit(struct memory_account *a, uint64_t all_byte
 {
     if (!a->usable_bytes) return 0;
     uint64_t lone_user_bytes = (a->usable_bytes + (2 * a->assured_bytes)) / (MEMORY_ALLOWANCE_FACTOR + 1) * MEMORY_ALLOWANCE_FACTOR;
-    uint64_t room = minus(a->usable_bytes, measure(a, now_ms));
+    uint64_t room = u64_minus(a->usable_bytes, measure(a, now_ms));
     return u64_max(lone_user_bytes, room ? all_bytes + room : 0);
 }

@@ -1,4 +1,4 @@
-/* Comparisons of unsigned 64-bit numbers. Pure; any thread. */
+/* Comparisons and differences of unsigned 64-bit numbers. Pure; any thread. */
 #ifndef WARREN_BASE_U64_H
 #define WARREN_BASE_U64_H
 
@@ -14,6 +14,12 @@ static inline uint64_t u64_min(uint64_t a, uint64_t b)
 static inline uint64_t u64_max(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
+}
+
+/* Returns `a - b`, or 0 if `b` is larger. */
+static inline uint64_t u64_minus(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
 }
 
 /* Gives qsort() the rising order. */

@@ -11,11 +11,6 @@ struct demand {
     uint64_t shortage; /* of a single group that fits on no node */
 };
 
-static uint64_t excess(uint64_t bytes, uint64_t capacity)
-{
-    return bytes - u64_min(bytes, capacity);
-}
-
 static void add_group(const struct placement_plan *p, uint32_t group, uint8_t leaving, struct demand *d)
 {
     uint64_t bytes = p->facts[group].least_bytes, allowed = 0, largest = 0;
@@ -31,7 +26,7 @@ static void add_group(const struct placement_plan *p, uint32_t group, uint8_t le
     /* The removal does not wait for a group that has no replica on the node. */
     uint64_t copies = u64_min(kept, wanted) + moves;
     d->total += bytes * copies;
-    if (moves) d->shortage = u64_max(d->shortage, excess(bytes, largest));
+    if (moves) d->shortage = u64_max(d->shortage, u64_minus(bytes, largest));
     for (unsigned node = 1; node < PLAN_NODES; node++)
         if (plan_has_bit(allowed, node) && copies == (uint64_t)__builtin_popcountll(allowed)) d->bound[node] += bytes;
 }
@@ -47,8 +42,8 @@ uint64_t placement_removal_shortage(const struct placement_plan *p, uint8_t node
         if (other == node || !p->eligible[other]) continue;
         if (!p->cores[other]) return 0;
         uint64_t own = u64_max(p->capacity[other], d.held[other]); /* A node that is too full may stay so. */
-        d.shortage = u64_max(d.shortage, excess(d.bound[other], own));
+        d.shortage = u64_max(d.shortage, u64_minus(d.bound[other], own));
         capacity += own;
     }
-    return u64_max(d.shortage, excess(d.total, capacity));
+    return u64_max(d.shortage, u64_minus(d.total, capacity));
 }

@@ -183,7 +183,7 @@ static int check_access(struct http *h, struct slice config_text, unsigned timeo
     RAND_bytes((uint8_t *)&random, sizeof random);
     struct objects_options options = {.is_cancelled = &h->closing, .retry_s = PROBE_RETRY_S, .timeout_s = timeout_s};
     int code = objects_open(json_object_get(config, "destination"), options, &store, err);
-    if (!code) code = archive_check_access(store, archive_number(config, "id"), random, err);
+    if (!code) code = archive_check_access(store, json_get_u64(config, "id"), random, err);
     if (store) store->close(store);
     json_decref(config);
     return code;
@@ -230,7 +230,7 @@ static uint64_t previous_retention_ms(const struct topology *t)
 {
     const struct registry_item *item = internal_state_find(t, ARCHIVE_CONFIG_ITEM);
     json_t *config = item ? json_loadb((const char *)item->value.data, item->value.size, 0, NULL) : NULL;
-    uint64_t retention_ms = archive_number(config, "retention_ms");
+    uint64_t retention_ms = json_get_u64(config, "retention_ms");
     json_decref(config);
     return retention_ms ? retention_ms : RETENTION_DEFAULT_MS;
 }

@@ -1,9 +1,6 @@
 #include "node/queue/leader/lag.h"
 
-static uint64_t less(uint64_t amount, uint64_t by)
-{
-    return amount > by ? amount - by : 0;
-}
+#include "base/u64.h"
 
 /* Where all the waiting did not help, the backlog has a reason and is forgiven. */
 static void begin_span(struct lag *l, uint64_t now_ms)
@@ -21,8 +18,8 @@ static void begin_span(struct lag *l, uint64_t now_ms)
 
 void lag_note(struct lag *l, struct lag_counts counts, uint64_t now_ms)
 {
-    if (lag_holds(l)) l->wait_left_ms = less(l->wait_left_ms, now_ms - l->last_ms);
-    l->behind = less(l->behind + counts.came - l->last.came, counts.delivered - l->last.delivered);
+    if (lag_holds(l)) l->wait_left_ms = u64_minus(l->wait_left_ms, now_ms - l->last_ms);
+    l->behind = u64_minus(l->behind + counts.came - l->last.came, counts.delivered - l->last.delivered);
     l->caught_up |= l->behind <= LAG_MESSAGES_MAX;
     l->last = counts;
     l->last_ms = now_ms;

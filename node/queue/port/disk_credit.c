@@ -141,21 +141,16 @@ bool disk_credit_is_silent(const struct broker *b, uint8_t node)
     return node < BROKER_NODES_MAX && grants[node].has_replied && !grants[node].binds;
 }
 
-static uint64_t less(uint64_t a, uint64_t b)
-{
-    return a - u64_min(a, b);
-}
-
 struct disk_offer disk_credit_offer(const struct broker *b, uint32_t group)
 {
     const struct disk_credit *c = b->ports->disk_credit;
     uint64_t exempt = exempt_nodes(b, group);
-    struct disk_offer offer = {less(limit_without(b, exempt, NULL), c->charged), UINT64_MAX, UINT64_MAX, UINT64_MAX};
+    struct disk_offer offer = {u64_minus(limit_without(b, exempt, NULL), c->charged), UINT64_MAX, UINT64_MAX, UINT64_MAX};
     for (const struct grant *g = c->grants; g < c->grants + BROKER_NODES_MAX; g++) {
         if (!binds(c, g, exempt)) continue;
-        offer.overdraft = u64_min(offer.overdraft, less(g->offer.overdraft, c->charged));
-        offer.spare = u64_min(offer.spare, less(g->offer.spare, c->charged));
-        offer.lendable = u64_min(offer.lendable, less(g->offer.lendable, c->charged));
+        offer.overdraft = u64_min(offer.overdraft, u64_minus(g->offer.overdraft, c->charged));
+        offer.spare = u64_min(offer.spare, u64_minus(g->offer.spare, c->charged));
+        offer.lendable = u64_min(offer.lendable, u64_minus(g->offer.lendable, c->charged));
     }
     return offer;
 }
@@ -277,9 +272,9 @@ static void take_request(struct broker *b, uint8_t node, struct reader *r)
     buf_put_u8(&fields, b->params.node);
     buf_put_varint(&fields, charged + disk_grants_give(&c->given, asked, offer.grantable, b->now_ms));
     buf_put_varint(&fields, charged + disk_grants_give(&c->lent, loan, offer.lendable, b->now_ms));
-    buf_put_varint(&fields, charged + less(offer.overdraft, c->given.bytes) / OVERDRAFT_PART);
-    buf_put_varint(&fields, charged + less(offer.spare, c->given.bytes));
-    buf_put_varint(&fields, charged + less(offer.lendable, c->given.bytes));
+    buf_put_varint(&fields, charged + u64_minus(offer.overdraft, c->given.bytes) / OVERDRAFT_PART);
+    buf_put_varint(&fields, charged + u64_minus(offer.spare, c->given.bytes));
+    buf_put_varint(&fields, charged + u64_minus(offer.lendable, c->given.bytes));
     send_fields(b, MAIL_DISK_GRANT, node, asked.shard, &fields);
 }
 
@@ -290,12 +285,12 @@ static void take_grant(struct broker *b, uint8_t node, struct reader *r)
     uint64_t limit = reader_varint(r), loan_limit = reader_varint(r);
     uint64_t overdraft = reader_varint(r), spare = reader_varint(r), lendable = reader_varint(r);
     if (r->failed) return;
-    if (node == b->params.node) limit = less(limit, c->local.unreported);
+    if (node == b->params.node) limit = u64_minus(limit, c->local.unreported);
     g->limit = limit;
     g->loan_limit = loan_limit;
     g->offer = (struct disk_offer){limit, overdraft, spare, lendable};
     extend(g, g->exempt);
-    g->bytes = less(g->limit, c->charged);
+    g->bytes = u64_minus(g->limit, c->charged);
     g->is_awaited = false;
     g->binds = g->has_replied = true;
     combine_grants(b);
@@ -313,7 +308,7 @@ bool disk_credit_charge_local(struct broker *b, uint64_t bytes)
         c->local.unsettled += bytes;
         c->local.unreported += bytes;
         g->limit -= bytes;
-        g->bytes = less(g->bytes, bytes);
+        g->bytes = u64_minus(g->bytes, bytes);
         combine_grants(b);
     }
     if (!g->is_awaited) request(b, b->params.node);

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/u64.h"
 #include "node/formats/kafka/assignment.h"
 #include "node/queue/machine/kafka_groups.h"
 #include "node/queue/port/fetched_streams.h"
@@ -229,15 +230,9 @@ static void add_assigned(void *arg, const struct kafka_group *group, const struc
     }
 }
 
-static int compare_ids(const void *left, const void *right)
-{
-    uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
-    return (a > b) - (a < b);
-}
-
 static void encode_counts(struct id_list *list, struct buf *counts)
 {
-    if (list->count) qsort(list->ids, list->count, sizeof *list->ids, compare_ids);
+    if (list->count) qsort(list->ids, list->count, sizeof *list->ids, u64_compare);
     for (size_t first = 0, end = 0; first < list->count; first = end) {
         while (end < list->count && list->ids[end] == list->ids[first]) end++;
         buf_put_varint(counts, list->ids[first]);

@@ -68,8 +68,8 @@ int archive_find_missing(struct archive_store *store, const json_t *needs, struc
     *missing = (struct archive_name){0};
     for (size_t i = 0; !code && !*missing->text && i < json_array_size(needs); i++) {
         const json_t *need = json_array_get(needs, i);
-        uint64_t pieces = archive_number(need, "pieces");
-        uint64_t count = pieces + archive_number(need, "batches");
+        uint64_t pieces = json_get_u64(need, "pieces");
+        uint64_t count = pieces + json_get_u64(need, "batches");
         struct series s = {0};
         struct archive_name folder;
         struct name_list listed = {0};

@@ -28,7 +28,7 @@ uint64_t catalogue_moments_from_ms(const struct catalogue *c)
     json_decref(records);
     for (size_t i = 0; i < c->count; i++)
         if (c->series[i]->has_forgotten_moments)
-            from_ms = u64_max(from_ms, archive_number(json_array_get(c->series[i]->moments, 0), "at_ms"));
+            from_ms = u64_max(from_ms, json_get_u64(json_array_get(c->series[i]->moments, 0), "at_ms"));
     return from_ms;
 }
 
@@ -42,7 +42,7 @@ static void add_records(const struct series *end, json_t *seen, json_t *records)
         for (size_t i = json_array_size(s->moments); i-- > 0;) {
             json_t *stored = json_array_get(s->moments, i);
             const char *id = json_string_value(json_object_get(stored, "id"));
-            if (!id || archive_number(stored, "cut") < end->origin->base.id) continue;
+            if (!id || json_get_u64(stored, "cut") < end->origin->base.id) continue;
             if (!json_object_update(json_object_get(seen, id), stored)) continue;
             json_t *record = json_copy(stored);
             json_object_set(seen, id, record);
@@ -88,7 +88,7 @@ static struct archive_name key_of(const json_t *record)
 {
     struct archive_name key;
     snprintf(key.text, sizeof key.text, "%s-%" PRIu64, json_string_value(json_object_get(record, "period")),
-             archive_number(record, "queue"));
+             json_get_u64(record, "queue"));
     return key;
 }
 
@@ -121,11 +121,11 @@ static json_t *moment_of(const struct deletions *d, json_t *record)
     json_t *moment = json_copy(record);
     copy_member(moment, of_name, "vhost");
     copy_member(moment, of_name, "name");
-    if (of_name && is_step(record) && archive_number(of_name, "cut") < archive_number(record, "cut")) {
+    if (of_name && is_step(record) && json_get_u64(of_name, "cut") < json_get_u64(record, "cut")) {
         copy_member(moment, of_name, "cut");
         copy_member(moment, of_name, "cut_ms");
     }
-    json_object_set_new(moment, "cut", json_sprintf("%" PRIu64, archive_number(moment, "cut")));
+    json_object_set_new(moment, "cut", json_sprintf("%" PRIu64, json_get_u64(moment, "cut")));
     for (size_t i = 0; i < sizeof internal / sizeof *internal; i++) json_object_del(moment, internal[i]);
     return moment;
 }
@@ -143,7 +143,7 @@ static json_t *join_records(const json_t *records, uint64_t *from_ms)
         if (is_step(record) && !stands_for_deletion(&d, record)) continue;
         json_t *moment = moment_of(&d, record);
         if (has(moment, "name")) json_array_append(moments, moment);
-        else if (!is_step(record)) *from_ms = u64_max(*from_ms, archive_number(moment, "at_ms"));
+        else if (!is_step(record)) *from_ms = u64_max(*from_ms, json_get_u64(moment, "at_ms"));
         json_decref(moment);
     }
     json_decref(d.of_names);

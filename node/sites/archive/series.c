@@ -17,11 +17,6 @@ enum { SPARES_MAX = 16, GROUP_KEY_SIZE = 12, TIME_DIGITS = 12, MOMENTS_MAX_OF_VE
 
 /* --- JSON --- */
 
-uint64_t archive_number(const json_t *object, const char *key)
-{
-    return (uint64_t)json_integer_value(json_object_get(object, key));
-}
-
 json_t *archive_string(struct slice text)
 {
     struct buf clean = {0};
@@ -289,11 +284,11 @@ static bool read_moments(struct series *s, const json_t *index_or_head)
 static bool read_index(const json_t *json, struct series *s)
 {
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
-        uint64_t value = archive_number(json, numbers[i].key);
+        uint64_t value = json_get_u64(json, numbers[i].key);
         memcpy((char *)s + numbers[i].offset, &value, sizeof value);
     }
     s->indexed_batches = s->batches;
-    s->has_listing = archive_number(json, "format") == ARCHIVE_FORMAT_WITHOUT_SWITCHOVER ||
+    s->has_listing = json_get_u64(json, "format") == ARCHIVE_FORMAT_WITHOUT_SWITCHOVER ||
                      json_is_true(json_object_get(json, "has_listing"));
     read_declared(s->declared, json);
     json_array_extend(s->damaged, json_object_get(json, "damaged"));
@@ -312,7 +307,7 @@ int series_decode(struct slice bytes, struct series **s, struct err *err)
     json_t *json = json_of(bytes, NULL);
     struct series *decoded = series_create(0, 0);
     int code = 0;
-    if (archive_number(json, "format") > ARCHIVE_FORMAT)
+    if (json_get_u64(json, "format") > ARCHIVE_FORMAT)
         code = (int)err_set(err, ERR_VERSION, "it was written by a newer version of Warren; install that version");
     else if (!read_index(json, decoded)) code = (int)err_set(err, ERR_FORMAT, "it is not the index of an archive");
     json_decref(json);

@@ -128,7 +128,6 @@ struct archived_digest archived_digest_decode(struct reader *r);
 
 /* --- JSON; what is absent reads as 0 --- */
 
-uint64_t archive_number(const json_t *object, const char *key);
 /* Returns a new string. If `text` is not UTF-8, or has a zero byte, only its printable ASCII characters are kept. */
 json_t *archive_string(struct slice text);
 void archive_put_json(struct buf *out, const json_t *json);

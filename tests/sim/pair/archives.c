@@ -190,7 +190,7 @@ static void configure(struct archives *a, struct sim_node *n)
     json_t *destination = json_object();
     if (!config && a->run->clients.phase == PHASE_SETUP)
         propose(n, archive_config_text(t, destination, a->retention_ms, a->base_interval_ms));
-    if (a->awaits_request && !archive_number(config, "base_request")) propose(n, archive_config_with_new_base(t));
+    if (a->awaits_request && !json_get_u64(config, "base_request")) propose(n, archive_config_with_new_base(t));
     json_decref(destination);
     json_decref(config);
 }
@@ -264,7 +264,7 @@ const char *archives_unfinished(struct archives *a)
         if (!node_alive(n)) continue;
         json_t *status = standby_archive_status(node_standby(n));
         bool is_settled = slice_is(json_text(status, "state"), s->id == RESTORED_SITE ? "inherited" : "running") &&
-                          archive_number(status, "age_ms") < CAUGHT_UP_MS &&
+                          json_get_u64(status, "age_ms") < CAUGHT_UP_MS &&
                           !json_array_size(json_object_get(status, "nodes_without_access"));
         json_decref(status);
         if (!is_settled) return "the archive does not catch up";
@@ -502,7 +502,7 @@ static void check_age_during_absence(struct archives *a)
         if (!node_alive(w->nodes[node])) continue;
         json_t *status = standby_archive_status(node_standby(w->nodes[node]));
         /* The age also grows until a lost base copy is replaced, which has to wait for every running checkpoint. */
-        if (archive_number(status, "age_ms") > ABSENCE_AGE_MAX_MS && !exception_if("base-copies-lost", a->awaits_base))
+        if (json_get_u64(status, "age_ms") > ABSENCE_AGE_MAX_MS && !exception_if("base-copies-lost", a->awaits_base))
             run_fail(a->run, "a group without a leader holds the archive back");
         json_decref(status);
     }

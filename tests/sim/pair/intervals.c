@@ -97,7 +97,7 @@ static bool restore(const struct trial *t, uint64_t from_ms, uint64_t until_ms, 
     bool is_refused = (code == ERR_NOT_FOUND && t->may_lack_base && strstr(err.text, "/base-0000000000")) ||
                       (code == ERR_INVALID && archived_cut_is_partial(&t->end->last) && strstr(err.text, "no leader"));
     if (code && !is_empty && !is_refused) run_fail(r, "an interval of %s cannot be restored: %s", o.queue, err.text);
-    if (!code && archive_number(counted, "messages") != restored->count - count_before)
+    if (!code && json_get_u64(counted, "messages") != restored->count - count_before)
         run_fail(r, "an interval of %s has other messages than were counted", o.queue);
     json_decref(counted);
     json_decref(result);

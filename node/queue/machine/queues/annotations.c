@@ -1,6 +1,7 @@
 #include <stdlib.h>
 
 #include "base/fiber.h"
+#include "base/u64.h"
 #include "node/queue/machine/annotations.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/strict_limit.h"
@@ -179,12 +180,6 @@ bool annotations_exist(const struct queue_machine *m)
     return false;
 }
 
-static int compare_places(const void *left, const void *right)
-{
-    uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
-    return (a > b) - (a < b);
-}
-
 /* In the order of their places, because replicas compare these bytes. */
 static void encode_queue(const struct queue *q, struct buf *b, struct fiber *f)
 {
@@ -193,7 +188,7 @@ static void encode_queue(const struct queue *q, struct buf *b, struct fiber *f)
     if (!count) return;
     uint64_t *places = mem_alloc(count * sizeof *places);
     for (size_t i = 0; i < count; i++) CHECK(map_u64_next(&q->annotated->by_place, &at, &places[i]));
-    qsort(places, count, sizeof *places, compare_places);
+    qsort(places, count, sizeof *places, u64_compare);
     for (size_t i = 0; i < count; i++) {
         buf_put_le64(b, places[i]);
         buf_put_counted(b, annotations_at(q, places[i]));

@@ -1,4 +1,5 @@
 /* A message comes in: into each of its queues of this group, its content held once. */
+#include "base/u64.h"
 #include "node/queue/machine/core/largest.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/held/held.h"
@@ -67,17 +68,12 @@ bool queue_lacks_room(const struct queue *q, uint32_t body)
     return is_full(q, body);
 }
 
-static uint64_t beyond(uint64_t amount, uint64_t spared)
-{
-    return amount > spared ? amount - spared : 0;
-}
-
 /* One key's flood must not push out the messages of the others, and selectors get time to find theirs. */
 static void drop_one_by_one(struct queue_machine *m, struct queue *q, struct effects *effects)
 {
     uint64_t messages = selections_are_behind(q) ? SELECTION_GRACE_MESSAGES : 0;
     uint64_t bytes = messages ? SELECTION_GRACE_BYTES : 0;
-    while (over_length(&q->settings, beyond(q->ready, messages), beyond(q->ready_bytes, bytes))) {
+    while (over_length(&q->settings, u64_minus(q->ready, messages), u64_minus(q->ready_bytes, bytes))) {
         struct group_choice victim;
         if ((!q->fair || queue_dead_letters(q)) && !pacing_admit_trim(m, q)) return;
         if (!q->fair) {
@@ -151,7 +147,7 @@ static void release_expired_key(const struct queue_machine *m, struct queue *q, 
     if (!dedup_find_holder(q->dedup, key, &holder)) return;
     uint8_t level = dedup_place_level(holder.place);
     struct level *l = level < q->level_count ? q->levels[level] : NULL;
-    uint64_t downtime_ms = beyond(m->clock.pending_ms, holder.older_downtime_ms);
+    uint64_t downtime_ms = u64_minus(m->clock.pending_ms, holder.older_downtime_ms);
     if (!l || (!downtime_ms && level_earliest(l) > m->now_ms)) return; /* This avoids reading the index. */
     const struct slot *slot = level_slot(l, holder.place ^ dedup_place(level, 0), m->store);
     bool is_expired = slot && slot->expires_ms && slot->expires_ms <= m->now_ms + downtime_ms;

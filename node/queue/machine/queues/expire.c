@@ -31,11 +31,6 @@ static void timer_push(struct queue_machine *m, struct timer t)
         heap_push(&timer_order, m->queueing->timers, &m->queueing->timer_count, &m->queueing->timer_capacity, &t);
 }
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* When it goes if nobody uses it until then. */
 static uint64_t unused_until(const struct queue *q)
 {
@@ -47,7 +42,7 @@ static uint64_t unused_until(const struct queue *q)
     if (q->claimed) return q->used_ms + QUEUE_CLAIM_MS;
     if (q->settings.deliveries_paused) return UINT64_MAX; /* nobody can use it; to go on counts as a use */
     uint64_t expires_ms = q->settings.expires_ms >= 0 ? q->used_ms + (uint64_t)q->settings.expires_ms : UINT64_MAX;
-    return queue_is_lingering(q) ? least(expires_ms, q->used_ms + QUEUE_LINGER_MS) : expires_ms;
+    return queue_is_lingering(q) ? u64_min(expires_ms, q->used_ms + QUEUE_LINGER_MS) : expires_ms;
 }
 
 /* How long expired messages stay, so that selectors can still find them. */
@@ -58,16 +53,16 @@ static uint64_t expiry_grace_ms(const struct queue *q)
 
 uint64_t timer_next(const struct queue *q)
 {
-    uint64_t at = least(retry_time(q), q->timeout_at_ms);
-    if (q->gate) at = least(at, gate_deadline_ms(q));
+    uint64_t at = u64_min(retry_time(q), q->timeout_at_ms);
+    if (q->gate) at = u64_min(at, gate_deadline_ms(q));
     if (q->suspended) return at;
-    at = least(at, least(unused_until(q), queue_stream_deadline_ms(q)));
-    if (queue_is_held(q)) return least(at, q->hold.until_ms);
+    at = u64_min(at, u64_min(unused_until(q), queue_stream_deadline_ms(q)));
+    if (queue_is_held(q)) return u64_min(at, q->hold.until_ms);
     if ((q->postponed & POSTPONED_EXPIRY) || hold_is_permanent(q)) return at;
     for (unsigned i = 0; q->expiring && i < q->level_count; i++) {
         uint64_t due_ms;
         if (!q->levels[i] || (q->owed && level_earliest(q->levels[i]) > owed_expiry_limit_ms(q))) continue;
-        if (!__builtin_add_overflow(level_earliest(q->levels[i]), expiry_grace_ms(q), &due_ms)) at = least(at, due_ms);
+        if (!__builtin_add_overflow(level_earliest(q->levels[i]), expiry_grace_ms(q), &due_ms)) at = u64_min(at, due_ms);
     }
     return at;
 }
@@ -113,11 +108,11 @@ static void expire_page(struct queue_machine *m, struct queue *q, unsigned level
 static void expire_messages(struct queue_machine *m, struct queue *q, size_t *budget, struct effects *effects)
 {
     CHECK(*budget <= EXPIRE_PAGES_MAX);
-    uint64_t pages[EXPIRE_PAGES_MAX], until_ms = m->now_ms - least(m->now_ms, expiry_grace_ms(q));
-    until_ms = least(until_ms, owed_expiry_limit_ms(q));
+    uint64_t pages[EXPIRE_PAGES_MAX], until_ms = m->now_ms - u64_min(m->now_ms, expiry_grace_ms(q));
+    until_ms = u64_min(until_ms, owed_expiry_limit_ms(q));
     for (unsigned i = 0; q->expiring && *budget && i < q->level_count; i++) {
         if (!q->levels[i]) continue;
-        size_t wanted = least(*budget, pacing_allowance(m, q) / PAGE_SLOTS + 1);
+        size_t wanted = u64_min(*budget, pacing_allowance(m, q) / PAGE_SLOTS + 1);
         size_t count = level_expiry_due(q->levels[i], until_ms, pages, wanted);
         for (size_t p = 0; p < count; p++) expire_page(m, q, i, pages[p], until_ms, effects);
         *budget -= count;
@@ -137,7 +132,7 @@ static void expire_queue(struct queue_machine *m, struct queue *q, struct effect
     }
     if (machine_has(m, SINCE_SUSPENSION) && !q->claimed && m->now_ms - until > LEASE_LATE_MS) {
         /* The group was not running, so a client's renewal may be waiting. The longer the pause, the more it gets. */
-        uint64_t grace_ms = least(LEASE_GRACE_FACTOR * (m->now_ms - until), (uint64_t)q->settings.expires_ms);
+        uint64_t grace_ms = u64_min(LEASE_GRACE_FACTOR * (m->now_ms - until), (uint64_t)q->settings.expires_ms);
         q->used_ms += m->now_ms + grace_ms - until;
         if (grace_ms) return;
     }

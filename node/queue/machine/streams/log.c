@@ -1,4 +1,5 @@
 /* What comes to a log, and what leaves it. All of it follows from the state and the entry's clock. */
+#include "base/u64.h"
 #include "node/formats/kafka/batch.h"
 #include "node/queue/machine/dedup.h"
 #include "node/queue/machine/log_command.h"
@@ -70,11 +71,6 @@ uint64_t stream_segment_bytes(const struct queue_settings *s)
     return max > LOG_RUN_BYTES_MIN ? max : LOG_RUN_BYTES_MIN;
 }
 
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static uint64_t wall_ms(const struct queue_machine *m)
 {
     return machine_clock_wall_ms(&m->clock, m->now_ms);
@@ -97,7 +93,7 @@ static uint64_t stamp_of(const struct queue_machine *m, const struct queue *q, c
 {
     const struct segment_list *segments = &stream_of(q)->segments;
     if (!(c->flags & APPEND_STAMPED)) return wall_ms(m);
-    uint64_t stamp_ms = later(c->stamp_ms, segments->count ? segments->runs[segments->count - 1].last_stamp_ms : 0);
+    uint64_t stamp_ms = u64_max(c->stamp_ms, segments->count ? segments->runs[segments->count - 1].last_stamp_ms : 0);
     return stamp_ms < wall_ms(m) ? stamp_ms : wall_ms(m);
 }
 
@@ -106,7 +102,7 @@ static struct log_run *run_for(struct queue_machine *m, struct queue *q, uint64_
 {
     struct queue_stream *l = stream_of(q);
     struct log_run *r = l->segments.count ? &l->segments.runs[l->segments.count - 1] : NULL;
-    uint64_t at_ms = later(timer_start_ms(m, UINT64_MAX), r ? r->last_ms : 0);
+    uint64_t at_ms = u64_max(timer_start_ms(m, UINT64_MAX), r ? r->last_ms : 0);
     if (!r || l->must_jump || run_next(r->run) != l->segments.next || is_full(m, q, r, size, at_ms)) {
         if (l->must_jump) stream_jump(m, q);
         l->segments.runs =
@@ -118,7 +114,7 @@ static struct log_run *run_for(struct queue_machine *m, struct queue *q, uint64_
     }
     if (queue_current_settings(q)->compaction.mode) m->streams->compaction_changes++;
     r->last_ms = at_ms;
-    r->last_stamp_ms = later(stamp_ms, r->last_stamp_ms);
+    r->last_stamp_ms = u64_max(stamp_ms, r->last_stamp_ms);
     CHECK(r->first_ms <= r->last_ms);
     CHECK(r->first_stamp_ms <= r->last_stamp_ms);
     return r;
@@ -249,7 +245,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_a
     struct queue_stream *l = stream_of(q);
     uint64_t size = s->bytes.size + originals;
     struct log_run *r = run_for(m, q, size, stamp_of(m, q, c));
-    if (r->record_end_ms) r->record_end_ms = later(r->record_end_ms, r->last_stamp_ms + 1);
+    if (r->record_end_ms) r->record_end_ms = u64_max(r->record_end_ms, r->last_stamp_ms + 1);
     uint16_t flags = (uint16_t)((c->flags & (APPEND_VALUED | APPEND_UNVALUED) ? RUN_FILTERED : 0) |
                                 (c->flags & APPEND_UNVALUED ? RUN_UNVALUED : 0) | (s->packed ? RUN_PACKED : 0));
     struct run_line line = {.first = l->segments.next,
@@ -306,7 +302,7 @@ uint64_t log_put_kafka(struct queue_machine *m, struct queue *q, const struct co
     struct log_run *r = run_for(m, q, size, stamp_of(m, q, c));
     if (uses_append_time) record_ms = r->last_stamp_ms;
     if (!r->record_end_ms && run_lines(r->run)) r->record_end_ms = previous_ms + 1;
-    r->record_end_ms = later(r->record_end_ms, record_ms + 1);
+    r->record_end_ms = u64_max(r->record_end_ms, record_ms + 1);
     struct run_line line = {.first = l->segments.next,
                             .ms = r->last_stamp_ms,
                             .size = size,
@@ -466,7 +462,7 @@ static uint64_t place_at(const struct queue_stream *l, uint64_t *ms)
 {
     size_t i = 0;
     while (i < l->segments.count && l->segments.runs[i].last_stamp_ms < *ms) i++;
-    if (i < l->segments.count) return later(l->segments.runs[i].first, l->segments.start);
+    if (i < l->segments.count) return u64_max(l->segments.runs[i].first, l->segments.start);
     *ms = 0; /* all that comes is wanted */
     return l->segments.next;
 }
@@ -489,7 +485,7 @@ static uint64_t place_of(const struct queue_machine *m, const struct queue_strea
     case LOG_FIRST:
         return first;
     case LOG_LAST:
-        return later(u64_min(l->segments.newest, stream_stable_offset(l)), first);
+        return u64_max(u64_min(l->segments.newest, stream_stable_offset(l)), first);
     case LOG_OFFSET:
         return within(l, c->value);
     case LOG_TIME:

@@ -66,7 +66,7 @@ static uint64_t time_of_limit(const struct replay *r, struct archived_cut limit)
         if (r->path[at]->base.id == limit.id) return r->path[at]->base.wall_ms;
         for (size_t i = 0; i < json_array_size(r->path[at]->moments); i++) {
             const json_t *moment = json_array_get(r->path[at]->moments, i);
-            if (archive_number(moment, "cut") == limit.id) return archive_number(moment, "cut_ms");
+            if (json_get_u64(moment, "cut") == limit.id) return json_get_u64(moment, "cut_ms");
         }
     }
     return r->options->at_ms ? r->options->at_ms : limit.wall_ms;

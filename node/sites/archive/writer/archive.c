@@ -16,9 +16,9 @@ enum { ASK_EVERY_MS = 500, STATUS_VALID_MS = 15000 };
 static bool names_site(const struct topology *t, const json_t *config, uint64_t home)
 {
     json_t *heir = internal_state_json(t, HEIR_ITEM);
-    bool is_heir = archive_number(heir, "home") == home && archive_number(heir, "id") == archive_number(config, "id");
+    bool is_heir = json_get_u64(heir, "home") == home && json_get_u64(heir, "id") == json_get_u64(config, "id");
     json_decref(heir);
-    return home && (is_heir || archive_number(config, "home") == home);
+    return home && (is_heir || json_get_u64(config, "home") == home);
 }
 
 /* A restored cluster has the configuration too, but must not write to the original's archive or delete from it. */
@@ -43,9 +43,9 @@ char *archive_config_text(const struct topology *t, const json_t *destination, u
 {
     json_t *previous = internal_state_json(t, ARCHIVE_CONFIG_ITEM);
     json_t *config = json_object();
-    json_set_u64(config, "id", is_own(t, previous) ? archive_number(previous, "id") : cluster_home_id(t));
+    json_set_u64(config, "id", is_own(t, previous) ? json_get_u64(previous, "id") : cluster_home_id(t));
     json_set_u64(config, "home", cluster_home_id(t));
-    json_set_u64(config, "revision", archive_number(previous, "revision") + 1);
+    json_set_u64(config, "revision", json_get_u64(previous, "revision") + 1);
     json_set_u64(config, "retention_ms", retention_ms);
     json_set_u64(config, "base_interval_ms", base_interval_ms);
     if (destination) json_object_set_new(config, "destination", json_deep_copy(destination));
@@ -86,8 +86,8 @@ char *archive_config_with_new_base(const struct topology *t)
         json_decref(config);
         return NULL;
     }
-    json_set_u64(config, "revision", archive_number(config, "revision") + 1);
-    json_set_u64(config, "base_request", archive_number(config, "revision"));
+    json_set_u64(config, "revision", json_get_u64(config, "revision") + 1);
+    json_set_u64(config, "base_request", json_get_u64(config, "revision"));
     return text_of(config);
 }
 
@@ -146,7 +146,7 @@ static void record_heir(struct standby *s)
     struct buf text = {0};
     struct buf bytes = {0};
     buf_printf(&text, "{\"home\":%" PRId64 ",\"id\":%" PRId64 "}", (int64_t)cluster_home_id(s->broker->params.topology),
-               (int64_t)archive_number(s->archive.config, "id"));
+               (int64_t)json_get_u64(s->archive.config, "id"));
     buf_put_u8(&text, 0);
     struct topology_command command = internal_state_command(HEIR_ITEM, (const char *)text.data);
     topology_command_encode(&bytes, &command);
@@ -251,7 +251,7 @@ static void take_view(struct standby *s, const struct message *m)
     json_decref(a->status);
     a->status = status;
     a->heard_ms = m->token;
-    if (is_of_writer) archive_note_fresh(s, (int64_t)(m->token - archive_number(status, "age_ms")));
+    if (is_of_writer) archive_note_fresh(s, (int64_t)(m->token - json_get_u64(status, "age_ms")));
 }
 
 void archive_receive(struct standby *s, const struct message *m)

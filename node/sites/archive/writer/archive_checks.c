@@ -108,7 +108,7 @@ void inspection_turn(struct archive_writer *w)
     }
     if (now_of(s) < w->inspect_at_ms || *w->missing.text || w->upload.stage != UPLOAD_NONE || !w->series->origin)
         return;
-    uint64_t retention_ms = archive_number(s->archive.config, "retention_ms");
+    uint64_t retention_ms = json_get_u64(s->archive.config, "retention_ms");
     w->inspect_at_ms = now_of(s) + u64_min(INSPECT_EVERY_MIN_MS + (retention_ms / 4), INSPECT_EVERY_MAX_MS);
     lane = w->lanes[ARCHIVE_LANE_CHECK] = lane_create(s, ARCHIVE_LANE_CHECK);
     lane->needs = series_needs(w->series);

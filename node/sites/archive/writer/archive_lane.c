@@ -20,8 +20,8 @@ static int run_task(struct lane *lane, struct err *err)
     if (lane->task == LANE_PUTS) return store->put(store, lane->name.text, buf_slice(&lane->content), err);
     if (lane->task == LANE_INSPECTS) return archive_find_missing(store, lane->needs, &lane->name, err);
     if (lane->task == LANE_CHECKS)
-        return archive_check_access(store, archive_number(lane->config, "id"), lane->random++, err);
-    int code = archive_claim(store, archive_number(lane->config, "id"), err);
+        return archive_check_access(store, json_get_u64(lane->config, "id"), lane->random++, err);
+    int code = archive_claim(store, json_get_u64(lane->config, "id"), err);
     if (code) return code;
     if (lane->task == LANE_OPENS) return catalogue_load(&lane->catalogue, store, err);
     return archive_sweep(store, lane->name.text, lane->keep_from_ms, &lane->catalogue, err);

@@ -145,7 +145,7 @@ static void collect_from_chunk(struct archive_writer *w, uint32_t group, uint64_
         json_object_set_new(
             moment, "id",
             json_sprintf("%" PRIx64 "-%u-%" PRIx64 "-%" PRIx64, w->series->home, group, chunk->port, command.number));
-        uint64_t queue = archive_number(moment, "queue");
+        uint64_t queue = json_get_u64(moment, "queue");
         if (group || !queue) /* A queue's position is in the log of its own group. */
             json_object_set_new(moment, "position", json_sprintf("%u-%" PRIu64 "-%" PRIu64, group, index, queue));
         json_set_u64(moment, "cut", before->cut);

@@ -206,7 +206,7 @@ static void record_base(struct archive_writer *w)
     series->copied_ms = series->base.wall_ms;
     series->copied_bytes = w->upload.copied_bytes;
     series->logged_bytes = 0;
-    series->base_request = archive_number(w->standby->archive.config, "base_request");
+    series->base_request = json_get_u64(w->standby->archive.config, "base_request");
     w->missing = (struct archive_name){0};
     inspection_close(w);
     w->needs_index = true;

@@ -106,7 +106,7 @@ static void resume(struct archive_writer *w)
 /* Returns whether the newest cut cannot be restored without a new base copy, or whether the operator suspects that. */
 static bool needs_base(const struct archive_writer *w)
 {
-    return *w->missing.text || w->series->base_request != archive_number(w->standby->archive.config, "base_request");
+    return *w->missing.text || w->series->base_request != json_get_u64(w->standby->archive.config, "base_request");
 }
 
 /* A base copy without a lost group ends the period, so it waits for that group for one more interval. */
@@ -114,8 +114,8 @@ static bool base_is_due(const struct archive_writer *w)
 {
     const struct series *series = w->series;
     const json_t *config = w->standby->archive.config;
-    uint64_t interval_ms = archive_number(config, "base_interval_ms");
-    if (!interval_ms) interval_ms = u64_min(archive_number(config, "retention_ms"), BASE_EVERY_MAX_MS);
+    uint64_t interval_ms = json_get_u64(config, "base_interval_ms");
+    if (!interval_ms) interval_ms = u64_min(json_get_u64(config, "retention_ms"), BASE_EVERY_MAX_MS);
     if (archived_cut_is_partial(&series->last)) interval_ms *= 2;
     if (w->upload.stage != UPLOAD_NONE) return false;
     if (needs_base(w)) return true;
@@ -237,7 +237,7 @@ static void sweep(struct archive_writer *w)
 {
     struct standby *s = w->standby;
     struct lane *lane = w->lanes[ARCHIVE_LANE_RETENTION];
-    uint64_t retention_ms = archive_number(s->archive.config, "retention_ms");
+    uint64_t retention_ms = json_get_u64(s->archive.config, "retention_ms");
     if (lane_turn(lane) == LANE_SWEEPS && !strcmp(lane->name.text, w->series->id)) take_catalogue(w, &lane->catalogue);
     if (lane->task != LANE_IDLE || now_of(s) < w->sweep_at_ms) return;
     if (!w->has_index || !w->series->origin || !(s->coordinator->cut.current || s->coordinator->cut.partial)) return;

@@ -171,7 +171,7 @@ int sealed_download(struct sealed_download *options, struct slice text, struct e
     json_t *parts;
     const char *path;
     int code;
-    if (archive_number(listing, "format") > SEALED_FORMAT)
+    if (json_get_u64(listing, "format") > SEALED_FORMAT)
         code = (int)err_set(err, ERR_VERSION, "it was written by a newer version of Warren; install that version");
     else if (!json_is_object(files)) code = (int)err_set(err, ERR_FORMAT, "the list of the files is malformed");
     else code = list_objects(&d, files, err);

@@ -16,7 +16,7 @@ static json_t *files_of_group(json_t *listing, uint32_t group)
 {
     json_t *groups = json_object_get(json_object_get(listing, "index"), "groups");
     for (size_t i = 0; i < json_array_size(groups); i++)
-        if (archive_number(json_array_get(groups, i), "group") == group)
+        if (json_get_u64(json_array_get(groups, i), "group") == group)
             return json_object_get(json_array_get(groups, i), "files");
     json_array_append_new(groups, json_pack("{si s[]}", "group", (int)group, "files"));
     return json_object_get(last_of(groups), "files");
@@ -38,16 +38,16 @@ void sealed_listing_add(json_t *listing, const struct sealed_part *part)
 {
     json_t *places = json_object_get(listing, "files");
     json_t *files = files_of_group(listing, part->group);
-    if (!json_array_size(files) || archive_number(last_of(files), "file") != part->file) {
+    if (!json_array_size(files) || json_get_u64(last_of(files), "file") != part->file) {
         json_object_set_new(places, part->path, json_array());
         json_array_append_new(
             files, json_pack("{sI ss si si}", "file", (json_int_t)part->file, "path", part->path, "size", 0, "crc32", 0));
     }
     json_t *file = last_of(files);
     if (!part->bytes.size) return;
-    uint32_t crc = (uint32_t)archive_number(file, "crc32");
+    uint32_t crc = (uint32_t)json_get_u64(file, "crc32");
     json_set_u64(file, "crc32", crc32_add(crc, part->bytes.data, part->bytes.size));
-    json_set_u64(file, "size", archive_number(file, "size") + part->bytes.size);
+    json_set_u64(file, "size", json_get_u64(file, "size") + part->bytes.size);
     add_place(json_object_get(places, part->path), part);
 }
 

@@ -86,8 +86,8 @@ static void expect_listed(struct fixture *f, const char *key, const char *expect
     assert_int_equal(archive_list(f->store, &f->listing, &f->err), 0);
     const json_t *items = json_object_get(f->listing, key);
     for (size_t i = 0; i < json_array_size(items); i++)
-        buf_printf(&text, "%s%d-%d", i ? " " : "", (int)archive_number(json_array_get(items, i), "from_ms"),
-                   (int)archive_number(json_array_get(items, i), "to_ms"));
+        buf_printf(&text, "%s%d-%d", i ? " " : "", (int)json_get_u64(json_array_get(items, i), "from_ms"),
+                   (int)json_get_u64(json_array_get(items, i), "to_ms"));
     buf_put_u8(&text, 0);
     assert_string_equal(text.data, expected);
     buf_close(&text);

@@ -75,10 +75,10 @@ static void the_index_has_each_file_with_its_size_and_checksum(void **state)
     json_t *listing = json_of(buf_slice(&f->listing), NULL);
     const json_t *index = json_object_get(listing, "index");
     const json_t *files = json_object_get(json_array_get(json_object_get(index, "groups"), 1), "files");
-    assert_int_equal(archive_number(index, "checksum"), backup_index_checksum(index));
+    assert_int_equal(json_get_u64(index, "checksum"), backup_index_checksum(index));
     assert_int_equal(json_array_size(files), 3);
-    assert_int_equal(archive_number(json_array_get(files, 1), "size"), 6);
-    assert_int_equal(archive_number(json_array_get(files, 1), "crc32"), crc32_add(0, (const uint8_t *)"abcdef", 6));
+    assert_int_equal(json_get_u64(json_array_get(files, 1), "size"), 6);
+    assert_int_equal(json_get_u64(json_array_get(files, 1), "crc32"), crc32_add(0, (const uint8_t *)"abcdef", 6));
     assert_int_equal(json_array_size(json_object_get(json_object_get(listing, "files"), "groups/1/seg")), 2);
     json_decref(listing);
 }
