@@ -126,7 +126,9 @@ static const char *unfinished(const struct retry_loop *l)
     if (!l->stored) return "the retry loop gets no message";
     for (unsigned i = 0; i < l->service_count; i++)
         if (memchr(l->services[i].has_received, false, l->stored)) return "a service does not get its dead letters";
-    return filling_has_alarm(l->s->w) ? "the disk alarm outlasts the retry loop" : NULL;
+    if (filling_has_alarm(l->s->w)) return "the disk alarm outlasts the retry loop";
+    /* Nodes that are down have no alarm either. */
+    return faults_are_over(l->s->faults) ? NULL : "the cluster does not become healthy after the retry loop";
 }
 
 static void init_client(struct retry_loop *l, struct client *c)
