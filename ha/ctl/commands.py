@@ -118,6 +118,18 @@ ONE_NODE = frozenset((
     "set_vm_memory_high_watermark shutdown start_app stop stop_app suspend_listeners").split())
 # Those of them that any node can carry out for another. With --url and -n they work if that node cannot be reached.
 ADDRESSED_BY_NAME = frozenset("close_all_connections drain leave_cluster reset_node_auth_attempt_metrics revive".split())
+# With --dry-run, the node checks the requests of these commands without carrying them out (dry_run.py).
+DRY_RUN_ON_NODE = frozenset((
+    "add_user add_vhost change_password clear_global_parameter clear_operator_policy clear_parameter clear_password clear_permissions "
+    "clear_policy clear_topic_permissions clear_user_limits clear_vhost_limits delete_queue delete_shovel delete_user delete_vhost "
+    "disable_vhost_deletion_protection enable_vhost_deletion_protection purge_queue remove_classic_queue_mirroring_from_policies "
+    "set_cluster_name set_global_parameter set_operator_policy set_parameter set_permissions set_permissions_globally set_policy "
+    "set_topic_permissions set_user_limits set_user_tags set_vhost_limits set_vhost_tags trace_off trace_on update_vhost_metadata").split())
+# These change nothing, and neither do the commands that begin with READ_ONLY_PREFIXES, so they run as usual with --dry-run.
+READ_ONLY = frozenset((
+    "alarms authenticate_user cluster_status environment explain federation_status listeners ping quorum_status shovel_status "
+    "status stream_status").split())
+READ_ONLY_PREFIXES = ("await_", "check_", "is_", "list_")
 # Which argument of a command is the name of a node.
 NODE_ARGUMENT = {"add_member": 1, "add_replica": 1, "delete_member": 1, "delete_replica": 1, "forget_cluster_node": 0, "grow": 0,
                  "shrink": 0, "transfer_leadership": 1}
@@ -145,7 +157,7 @@ class Command:
         self.examples, self.details = examples, details
         self.local = local                      # asks no node
         self.default_timeout = default_timeout
-        self.explains = explains                # with --dry-run it says itself what it would do; may be a function of the Call
+        self.explains = explains                # it has its own code for --dry-run; may be a function of the Call
         self.raw = raw                          # all words behind its name are its own
 
 

@@ -3,7 +3,7 @@
 import os
 import sys
 
-from . import commands
+from . import commands, dry_run
 from .cli import escape, formatters, options, redact, values
 from .cli.call import Call
 from .cli.outcome import OK, SOFTWARE, TEMPORARY, USAGE, BadUsage, Failure, TimedOut, Unreachable
@@ -60,7 +60,7 @@ def run(tool, words):
     if not command:
         complain(helping().unknown(tool, rest[0]))
         return USAGE
-    if command.raw:
+    if command.raw and not found.get("dry-run"):
         return run_raw(tool, command, words[words.index(rest[0]) + 1:])
     if found.get("help"):
         print(helping().of_command(tool, command))
@@ -82,10 +82,13 @@ def run_command(tool, command, words):
     call = None
     try:
         rest, found, wrong = options.parse(words, command.switches, command.letters)
-        options.check(wrong)
         call = Call(command, tool, rest[1:], found)
+        dry_run.check(call)
+        options.check(wrong)
         validate(call)
         code = carry_out(call)
+        if call.option("dry-run") and command.name not in commands.DRY_RUN_ON_NODE:
+            complain(dry_run.UNCHANGED)     # Scripts read the result on standard output.
         if call.omitted_nodes:
             raise Failure(f"the result is incomplete, because these nodes did not respond: {call.omitted_nodes}. Try again", TEMPORARY)
         if call.silent_nodes:
@@ -137,13 +140,10 @@ def carry_out(call):
         banner = call.command.banner(call)
         if banner:
             print(escape.output(redact.hide_secrets(banner)), flush=True)
-    explains = call.command.explains
-    if call.option("dry-run") and not call.command.local and not (explains(call) if callable(explains) else explains):
-        return OK
     if call.command.name in commands.NODE_ARGUMENT:
         at = commands.NODE_ARGUMENT[call.command.name]
         call.words[at] = call.member_name(call.words[at])
-    result = call.command.run(call)
+    result = dry_run.run(call) if call.option("dry-run") else call.command.run(call)
     headers = not call.option("silent") and call.option("table-headers", True)
     if result is None and call.formatter != "json":
         return OK
@@ -152,7 +152,7 @@ def carry_out(call):
     text = formatters.render(result, call.formatter, headers, lambda: call.node)
     if text is not None:
         print(escape.output(text))
-    return OK
+    return result.code if isinstance(result, formatters.Report) else OK
 
 
 def helping():

@@ -25,6 +25,8 @@
 #define READS_REPLICAS .reads_replicas = true
 #define USES_QUEUES(method) .uses_queues = 1 << HTTP_##method
 #define CHANGES_QUEUES .uses_queues = (1 << HTTP_PUT | 1 << HTTP_DELETE)
+#define DRY_RUNS .dry_runs = ((1 << HTTP_METHODS) - 1)
+#define DRY_RUNS_DELETE .dry_runs = 1 << HTTP_DELETE
 
 #define GET .handlers[HTTP_GET]
 #define PUT .handlers[HTTP_PUT]
@@ -56,7 +58,7 @@ const struct route_entry route_table[] = {
     {"/api/whoami/access", TAG_MANAGEMENT, GET = api_own_access_get, POST = api_own_access_check}, /* of our own */
     {"/api/version", TAG_MANAGEMENT, GET = api_version_get},
     {"/api/extensions", TAG_MANAGEMENT, GET = api_extensions_get},
-    {"/api/cluster-name", TAG_MANAGEMENT, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_cluster_name_get,
+    {"/api/cluster-name", TAG_MANAGEMENT, DRY_RUNS, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_cluster_name_get,
      PUT = api_cluster_name_put},
     {"/api/nodes", TAG_MONITORING, GET = api_nodes_list},
     {"/api/nodes/{}", TAG_MONITORING, GET = api_node_get},
@@ -109,10 +111,10 @@ const struct route_entry route_table[] = {
     {"/api/queues/quorum/replicas/on/{}/shrink", TAG_ADMINISTRATOR, DELETE = api_replicas_shrink,
      AUDITED(DELETE, "member.replicas.shrunk", "name")},
     {"/api/queues/{}", TAG_MANAGEMENT, READS_REPLICAS, GET = api_queues_list},
-    {"/api/queues/{}/{}", TAG_MANAGEMENT, GUARD = guard_queue, READS_REPLICAS, CHANGES_QUEUES, GET = api_queue_get,
+    {"/api/queues/{}/{}", TAG_MANAGEMENT, DRY_RUNS_DELETE, GUARD = guard_queue, READS_REPLICAS, CHANGES_QUEUES, GET = api_queue_get,
      PUT = api_queue_put, DELETE = api_queue_delete},
     {"/api/queues/{}/{}/bindings", TAG_MANAGEMENT, GET = api_queue_bindings},
-    {"/api/queues/{}/{}/contents", TAG_MANAGEMENT, GUARD = guard_queue_read, USES_QUEUES(DELETE),
+    {"/api/queues/{}/{}/contents", TAG_MANAGEMENT, DRY_RUNS_DELETE, GUARD = guard_queue_read, USES_QUEUES(DELETE),
      DELETE = api_queue_purge},
     {"/api/queues/{}/{}/get", TAG_MANAGEMENT, GUARD = guard_queue_read, USES_QUEUES(POST),
      POST = api_queue_messages_get},
@@ -193,51 +195,51 @@ const struct route_entry route_table[] = {
     {"/api/definitions/{}", TAG_POLICYMAKER, GET = api_definitions_get, POST = api_definitions_post,
      AUDITED(POST, "definitions.imported", "vhost")},
     {"/api/vhosts", TAG_MANAGEMENT, READS_REPLICAS, GET = api_vhosts_list},
-    {"/api/vhosts/{}", TAG_MANAGEMENT, CHANGED_BY = TAG_ADMINISTRATOR, READS_REPLICAS, GET = api_vhost_get,
+    {"/api/vhosts/{}", TAG_MANAGEMENT, DRY_RUNS, CHANGED_BY = TAG_ADMINISTRATOR, READS_REPLICAS, GET = api_vhost_get,
      PUT = api_vhost_put, DELETE = api_vhost_delete},
     {"/api/vhosts/{}/permissions", TAG_ADMINISTRATOR, GET = api_permissions_of_vhost},
     {"/api/vhosts/{}/topic-permissions", TAG_ADMINISTRATOR, GET = api_topic_permissions_of_vhost},
     {"/api/vhosts/{}/start/{}", TAG_ADMINISTRATOR, POST = api_vhost_start},
-    {"/api/vhosts/{}/deletion/protection", TAG_ADMINISTRATOR, POST = api_vhost_protect, DELETE = api_vhost_unprotect},
+    {"/api/vhosts/{}/deletion/protection", TAG_ADMINISTRATOR, DRY_RUNS, POST = api_vhost_protect, DELETE = api_vhost_unprotect},
 
     /* --- Users, rights, limits --- */
     {"/api/users", TAG_ADMINISTRATOR, GET = api_users_list},
     {"/api/users/without-permissions", TAG_ADMINISTRATOR, GET = api_users_without_permissions},
     {"/api/users/bulk-delete", TAG_ADMINISTRATOR, POST = api_users_bulk_delete},
-    {"/api/users/{}", TAG_ADMINISTRATOR, GET = api_user_get, PUT = api_user_put, DELETE = api_user_delete},
+    {"/api/users/{}", TAG_ADMINISTRATOR, DRY_RUNS, GET = api_user_get, PUT = api_user_put, DELETE = api_user_delete},
     {"/api/users/{}/permissions", TAG_ADMINISTRATOR, GET = api_permissions_of_user},
     {"/api/users/{}/topic-permissions", TAG_ADMINISTRATOR, GET = api_topic_permissions_of_user},
     {"/api/users/{}/queues", TAG_MANAGEMENT, READS_REPLICAS, GET = api_queues_of_user},
     {"/api/auth/hash_password/{}", TAG_ADMINISTRATOR, GET = api_hash_password},
     {"/api/permissions", TAG_ADMINISTRATOR, GET = api_permissions_list},
-    {"/api/permissions/{}/{}", TAG_ADMINISTRATOR, GET = api_permission_get, PUT = api_permission_put,
+    {"/api/permissions/{}/{}", TAG_ADMINISTRATOR, DRY_RUNS, GET = api_permission_get, PUT = api_permission_put,
      DELETE = api_permission_delete},
     {"/api/topic-permissions", TAG_ADMINISTRATOR, GET = api_topic_permissions_list},
-    {"/api/topic-permissions/{}/{}", TAG_ADMINISTRATOR, GET = api_topic_permission_get, PUT = api_topic_permission_put,
+    {"/api/topic-permissions/{}/{}", TAG_ADMINISTRATOR, DRY_RUNS, GET = api_topic_permission_get, PUT = api_topic_permission_put,
      DELETE = api_topic_permission_delete},
-    {"/api/topic-permissions/{}/{}/{}", TAG_ADMINISTRATOR, DELETE = api_topic_permission_delete},
+    {"/api/topic-permissions/{}/{}/{}", TAG_ADMINISTRATOR, DRY_RUNS, DELETE = api_topic_permission_delete},
     {"/api/vhost-limits", TAG_MANAGEMENT, GET = api_vhost_limits_list},
     {"/api/vhost-limits/{}", TAG_MANAGEMENT, GET = api_vhost_limits_list},
-    {"/api/vhost-limits/{}/{}", TAG_ADMINISTRATOR, PUT = api_vhost_limit_put, DELETE = api_vhost_limit_delete},
+    {"/api/vhost-limits/{}/{}", TAG_ADMINISTRATOR, DRY_RUNS, PUT = api_vhost_limit_put, DELETE = api_vhost_limit_delete},
     {"/api/user-limits", TAG_MANAGEMENT, GET = api_user_limits_list},
     {"/api/user-limits/{}", TAG_MANAGEMENT, GET = api_user_limits_list},
-    {"/api/user-limits/{}/{}", TAG_ADMINISTRATOR, PUT = api_user_limit_put, DELETE = api_user_limit_delete},
+    {"/api/user-limits/{}/{}", TAG_ADMINISTRATOR, DRY_RUNS, PUT = api_user_limit_put, DELETE = api_user_limit_delete},
 
     /* --- Policies and parameters --- */
     {"/api/policies", TAG_MANAGEMENT, GET = api_policies_list},
     {"/api/policies/{}", TAG_MANAGEMENT, GET = api_policies_list},
-    {"/api/policies/{}/{}", TAG_POLICYMAKER, GET = api_policy_get, PUT = api_policy_put, DELETE = api_policy_delete},
+    {"/api/policies/{}/{}", TAG_POLICYMAKER, DRY_RUNS, GET = api_policy_get, PUT = api_policy_put, DELETE = api_policy_delete},
     {"/api/operator-policies", TAG_MANAGEMENT, GET = api_operator_policies_list},
     {"/api/operator-policies/{}", TAG_MANAGEMENT, GET = api_operator_policies_list},
-    {"/api/operator-policies/{}/{}", TAG_ADMINISTRATOR, GET = api_operator_policy_get, PUT = api_operator_policy_put,
+    {"/api/operator-policies/{}/{}", TAG_ADMINISTRATOR, DRY_RUNS, GET = api_operator_policy_get, PUT = api_operator_policy_put,
      DELETE = api_operator_policy_delete},
     {"/api/parameters", TAG_POLICYMAKER, GET = api_parameters_list},
     {"/api/parameters/{}", TAG_POLICYMAKER, GET = api_parameters_list},
     {"/api/parameters/{}/{}", TAG_POLICYMAKER, GET = api_parameters_list},
-    {"/api/parameters/{}/{}/{}", TAG_POLICYMAKER, GET = api_parameter_get, PUT = api_parameter_put,
+    {"/api/parameters/{}/{}/{}", TAG_POLICYMAKER, DRY_RUNS, GET = api_parameter_get, PUT = api_parameter_put,
      DELETE = api_parameter_delete},
     {"/api/global-parameters", TAG_POLICYMAKER, GET = api_global_parameters_list},
-    {"/api/global-parameters/{}", TAG_POLICYMAKER, GET = api_global_parameter_get, PUT = api_global_parameter_put,
+    {"/api/global-parameters/{}", TAG_POLICYMAKER, DRY_RUNS, GET = api_global_parameter_get, PUT = api_global_parameter_put,
      DELETE = api_global_parameter_delete},
 
     /* --- Health checks --- */
@@ -274,7 +276,7 @@ const struct route_entry route_table[] = {
     /* --- Links --- */
     {"/api/shovels", TAG_MONITORING, GET = api_shovels_list},
     {"/api/shovels/{}", TAG_MONITORING, GET = api_shovels_list},
-    {"/api/shovels/vhost/{}/{}", TAG_MONITORING, CHANGED_BY = TAG_POLICYMAKER, GET = api_shovel_get,
+    {"/api/shovels/vhost/{}/{}", TAG_MONITORING, DRY_RUNS, CHANGED_BY = TAG_POLICYMAKER, GET = api_shovel_get,
      DELETE = api_shovel_delete},
     {"/api/shovels/vhost/{}/{}/restart", TAG_POLICYMAKER, GUARD = guard_link, DELETE = api_shovel_restart,
      AUDITED(DELETE, "shovel.restarted", "vhost", "name")},

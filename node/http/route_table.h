@@ -27,6 +27,7 @@ struct route_entry {
     bool binary_body;         /* The body is not JSON; the handler reads its bytes. */
     bool servers_only;        /* A witness refuses it, as it does the methods of uses_queues. */
     uint8_t uses_queues;      /* bits of the methods that are refused while the site refuses clients */
+    uint8_t dry_runs;         /* bits of the methods that change nothing if the request is a dry run */
     request_handler *handlers[HTTP_METHODS];
     request_guard *guard; /* NULL: the tag is enough, or the handler checks permissions itself */
     struct route_audit audit;

@@ -274,6 +274,16 @@ static void redirect_to_prefix(const struct http *h, struct answer *a)
     a->location = (char *)location.data;
 }
 
+/* A dry run has a path of its own, because an older node would ignore a query or a header, and make the change. */
+static bool remove_dry_run(char *path)
+{
+    static const char prefix[] = "/api/dry-run/";
+    if (strncmp(path, prefix, sizeof prefix - 1) != 0) return false;
+    const char *rest = path + sizeof prefix - 1;
+    memmove(path + strlen("/api/"), rest, strlen(rest) + 1);
+    return true;
+}
+
 void routes_look(struct request *r, const char *method, const char *path)
 {
     if (r->looked_at) return;
@@ -284,7 +294,9 @@ void routes_look(struct request *r, const char *method, const char *path)
     if (path) r->path = mem_strdup(path);
     if (!path || !*path) return;
     r->method = method_of(method);
+    r->is_dry_run = remove_dry_run(r->path);
     r->entry = find(r);
+    if (r->entry && r->is_dry_run && !(r->entry->dry_runs & 1u << r->method)) r->entry = NULL;
     if (r->entry && r->metrics_only && strncmp(r->entry->pattern, "/metrics", 8) != 0) r->entry = NULL;
     r->pattern = r->entry ? r->entry->pattern : NULL;
 }

@@ -92,7 +92,7 @@ def test_actions_and_trace():
         ids = ctl.column("id", "--queue", "parked")
         ctl("move_messages", "parked", "dead", "--id", "", code=64)     # An empty search result must not move everything.
         ctl("delete_messages", "parked", code=64)
-        ctl("delete_messages", "parked", "--id", ids[0], "--dry-run")
+        ctl("delete_messages", "parked", "--id", ids[0], "--dry-run", code=64, says="has no dry run")
         ctl("return_messages", "parked", "--id", ids[0], code=65, says="no x-death")
         ctl("move_messages", "parked", "dead", "--id", ids[1], "--id", ids[2], says="Moved 2 of 2")
         ctl("delete_messages", "parked", "--id", "\r\n".join(ids[3:]), says="Deleted 147 of 147")

@@ -87,7 +87,7 @@ def test_warrenctl_repeats_no_secret():
         said = run_warrenctl(*words, code=USAGE)
         assert "Arguments given" in said and MARK not in said, said
     said = run_warrenctl("--url", "http://127.0.0.1:1", "--dry-run", "set_parameter", "shovel", "s",
-                         f'{{"src-uri": "amqp://ann:{MARK}@north", "password": "{MARK}", "dest-uri": "amqp://south:5672"}}')
+                         f'{{"src-uri": "amqp://ann:{MARK}@north", "password": "{MARK}", "dest-uri": "amqp://south:5672"}}', code=69)
     assert MARK not in said and "amqp://ann:***@north" in said and "amqp://south:5672" in said, said
 
 

@@ -20,10 +20,10 @@ class Rows:
 
 
 class Report:
-    """A text for people, and the same as data for machines."""
+    """A text for people, and the same as data for machines. `code` is the exit code."""
 
-    def __init__(self, text, data):
-        self.text, self.data = text, data
+    def __init__(self, text, data, code=0):
+        self.text, self.data, self.code = text, data, code
 
 
 class Message:

@@ -27,7 +27,7 @@ DESCRIPTIONS = [
     ("-s, --silent", "suppress informational messages and table headers"),
     ("    --formatter <name>", "output format: json, csv, table, pretty_table or erlang"),
     ("    --no-table-headers", "omit table headers"),
-    ("    --dry-run", "print what the command would do, without doing it"),
+    ("    --dry-run", "make the command's checks, and change nothing; a command that cannot do so refuses the option"),
     ("-?, --help", "show a command's options and examples"),
 ]
 

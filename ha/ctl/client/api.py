@@ -13,6 +13,7 @@ from .http_client import Connection
 # Where a request was made for something that the node's version does not offer.
 NOT_OFFERED = ("the node at {url} does not offer {method} {path}: either the node is older than this tool, or Warren "
                "does not have this feature")
+DRY_RUN = "/api/dry-run"
 _SAFE = frozenset(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~")
 
 
@@ -70,6 +71,7 @@ class Api:
         self.token = None       # an OAuth 2 access token, in place of a user name
         self.deadline = None    # a command that waits sets it: monotonic seconds
         self.omitted_nodes = ""     # those whose part of an answer was missing
+        self.is_dry_run = False     # The node checks each change without making it, or answers 404 if it cannot.
         self.find_socket = None     # of a TCP connection: the same node's local socket, for when the default user is refused
 
     @property
@@ -83,8 +85,11 @@ class Api:
 
     def exchange(self, method, path, body=None, headers=None):
         """(status, body) whatever the status is."""
-        status, _, answer = self._request(method, path, body, headers)
+        status, _, answer = self._request(method, self._routed(method, path), body, headers)
         return status, answer
+
+    def _routed(self, method, path):
+        return DRY_RUN + path.removeprefix("/api") if self.is_dry_run and method != "GET" else path
 
     def get_in_parts(self, path):
         """Returns the headers of a success, and its body as an iterator of bytes; raises Refused otherwise."""
@@ -137,7 +142,7 @@ class Api:
         old = self.connection
         other = Api(self.url, self.username, self.password, self.timeout)
         other.connection = Connection(old.scheme, old.host, old.port, old.ca_file, old.verify, old.owner)
-        other.deadline, other.token = self.deadline, self.token
+        other.deadline, other.token, other.is_dry_run = self.deadline, self.token, self.is_dry_run
         return other
 
     def _reason(self, status, answer, method, path):

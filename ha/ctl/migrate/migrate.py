@@ -96,7 +96,7 @@ def check_usage(call: Call) -> None:
                     f"[--stream-port <port>] [--accept <risk> ...] {cutover_command.USAGE}",
          "Moves definitions and messages from a running RabbitMQ to this cluster", "Cluster", OWN, words=(1, 2),
          switches={**SWITCHES, **cutover_command.SWITCHES}, check=check_usage, default_timeout=TIMEOUT,
-         explains=lambda call: call.words[0] == "cutover",
+         explains=lambda call: call.words[:1] == ["cutover"],
          details=[*((name, text) for name, (_, text) in SUBCOMMANDS.items()),
                   ("<url>", "RabbitMQ's management URL. It is needed only until the migration has started"),
                   ("--vhost", "a vhost to migrate; repeat the option for several (default: all)"),

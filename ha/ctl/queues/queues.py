@@ -52,6 +52,8 @@ def delete_queue(call):
     queue = queue_of(call, call.words[0], USAGE, "Queue not found")
     conditions = [f"{switch}=true" for switch in ("if-empty", "if-unused") if call.option(switch)]
     path = path_of("queues", call.vhost, call.words[0]) + ("?" + "&".join(conditions) if conditions else "")
+    if call.option("dry-run") and (reason := why_not(call, queue)):     # Only the queue's leader would check the conditions.
+        raise Failure(reason)
     try:
         call.api.delete(path)
     except Refused as refused:

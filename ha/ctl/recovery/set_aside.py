@@ -226,7 +226,7 @@ def _check(call: Call) -> None:
          "[list | export <name> <file> [--names-from <folder>] | delete <name> [--discard-messages] | prune [--unconfirmed]] [--offline]",
          "Lists, exports or deletes the data that nodes have set aside in a recovery, a rejoin or a reset",
          "Cluster", OWN, words=(0, 3), switches={"discard-messages": bool, "names-from": str, "unconfirmed": bool}, check=_check,
-         explains=True, default_timeout=300.0,
+         explains=lambda call: call.words[:1] != ["export"], default_timeout=300.0,
          details=[("list", "show the entries of all running nodes. `cluster_lacks` says whether the cluster may need one"),
                   ("export", "on the entry's machine, write the replicas of which the cluster may lack messages into a new file"),
                   ("delete", "delete an entry of the node, unless it may have the last copy of a message"),

@@ -320,7 +320,7 @@ void api_vhost_put(struct request *r, struct answer *a)
     bool external = r->caller.identity.authz == AUTH_BACKEND_LDAP ||
                     (r->caller.identity.authz != AUTH_BACKEND_INTERNAL &&
                      access_realm(&r->caller.identity) != AUTH_BACKEND_INTERNAL);
-    if (created && !external && !r->trusted && /* the local socket is nobody whom permissions could be given */
+    if (created && !r->is_dry_run && !external && !r->trusted && /* the local socket is nobody whom permissions could be given */
         !item_set(r, permission, json_pack("{s:s, s:s, s:s}", "configure", ".*", "write", ".*", "read", ".*"), a))
         return;
     answer_done(a, created);

@@ -60,6 +60,7 @@ struct request {
     struct memory_claim permit_claim;
     json_t *silent_nodes; /* Its members name the connected nodes that have not sent their part of a list. NULL: none. */
     bool too_large;
+    bool is_dry_run;   /* It came below /api/dry-run: its change is checked, but not made. */
     bool is_counted;   /* in http.unanswered_changes */
     bool is_answering; /* It counts in http.unanswered_requests. */
     bool undecided;    /* an auth backend could not decide something that the answer depends on */

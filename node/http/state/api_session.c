@@ -315,6 +315,7 @@ struct api_session *api_session_open(struct request *r, struct slice vhost)
     s->request = r;
     s->actor = request_actor(r);
     s->has_vhost = true;
+    s->client.is_dry_run = r->is_dry_run;
     s->client.shard = node_shard(r->http->params.node, 0);
     buf_set(&s->vhost, vhost);
     pthread_mutex_init(&s->lock, NULL);

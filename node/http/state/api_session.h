@@ -21,6 +21,7 @@ struct api_client {
     /* `start` sets this before it asks the broker something. The operation then ends with the broker's reply, last
      * confirm or piece; otherwise it ends when `start` returns. */
     bool submitted;
+    bool is_dry_run; /* A change or a purge ends when the rules have allowed it. */
 };
 
 /* Exempts the session's publishes from rules. `exemptions` has bits of enum publish_exemption. On the shard. */

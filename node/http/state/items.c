@@ -130,6 +130,26 @@ static bool change(struct http *h, const struct topology_command *c, struct refu
     return false;
 }
 
+struct examination {
+    const struct topology_command *command;
+    struct topology_result result;
+};
+
+static void examine_on_shard(struct shard *s, void *arg)
+{
+    struct examination *e = arg;
+    topology_examine(broker_topology(shard_broker(s)), e->command, &e->result);
+}
+
+/* Refuses what change() would refuse, and changes nothing. */
+static bool examine(struct http *h, const struct topology_command *c, struct refusal *why)
+{
+    struct examination e = {.command = c};
+    if (registry_check_proposal(c, &e.result)) shard_call_any(node_shard(h->params.node, 0), examine_on_shard, &e);
+    rule_refuse_text(why, e.result.reply_code, slice_str(e.result.text));
+    return !e.result.reply_code;
+}
+
 /* Returns a key of a link, or of an entry of an upstream set, that is new in version 1.3. Borrows `value`, which can be NULL. */
 static const char *link_key_of_1_3(const json_t *value)
 {
@@ -233,6 +253,7 @@ static bool change_item(struct request *r, struct item_name n, const struct topo
         return false;
     }
     if (!admit(r, n, c, why)) return false;
+    if (r->is_dry_run) return examine(r->http, c, why);
     json_t *before = item_get(r->http, n), *after = c->type == TOPOLOGY_SET ? value_json(c->arguments) : NULL;
     bool done = change(r->http, c, why);
     if (done || why->code == 541) audit_item_change(r, n, before, after, !done);

@@ -148,7 +148,7 @@ static enum rule_result start_change(struct api_client *c, void *arg, struct ref
 {
     struct declare_plan plan;
     enum rule_result result = operation_plan(&c->principal, arg, &plan, refusal);
-    c->submitted = result == RULE_DONE && plan.action != DECLARE_NOTHING;
+    c->submitted = result == RULE_DONE && plan.action != DECLARE_NOTHING && !c->is_dry_run;
     if (c->submitted) declare_submit(&c->principal, c->publisher.channel, &plan);
     declare_plan_close(&plan);
     return result;
@@ -203,7 +203,7 @@ static enum rule_result start_purge(struct api_client *c, void *arg, struct refu
     const struct backend *backend = c->principal.backend;
     const struct queue_record *queue = NULL;
     enum rule_result result = declare_find_queue(&c->principal, *(struct slice *)arg, QUEUE_USE_PURGE, &queue, refusal);
-    if (result != RULE_DONE) return result;
+    if (result != RULE_DONE || c->is_dry_run) return result;
     c->submitted = true;
     backend->purge(backend->self, c->publisher.channel, queue->group, queue->id);
     return RULE_DONE;
