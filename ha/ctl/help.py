@@ -86,9 +86,9 @@ def help_command(call):
                   details=[("--nodes", "show the Warren version of each node, and the version that it reports to clients")])
 def version_command(call):
     from .client import facts
-    from .version import tool_version
+    from .version import RABBITMQ_VERSION, tool_version
     if not call.option("nodes"):
-        return Message(tool_version())
+        return Message(RABBITMQ_VERSION if call.tool.startswith("rabbitmq") else tool_version())
     told = call.api.get("/api/overview")
     return Message("\n".join(f"{node['name']}: {facts.program_of(node)}; reported to clients as {told['product_name']} "
                              f"{told['product_version']}"

@@ -3,6 +3,8 @@
 import pathlib
 import re
 
+# What the tools report under RabbitMQ's names, because scripts choose their commands by it. It is the default of product.version.
+RABBITMQ_VERSION = "3.13.7"
 TOP = pathlib.Path(__file__).resolve().parent.parent.parent
 PLACES = ((TOP / "version", r"([0-9.]+)"), (TOP / "CMakeLists.txt", r"project\([^)]*VERSION\s+([0-9.]+)"))
 

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 TYPE = r'"(?P<type>counter|gauge|histogram|summary|untyped)"'
 NAME, HELP = r'"(?P<name>[a-z_]+)"', r'"(?P<help>[^"]* [^"]*)"'
-FUNCTION = re.compile(r"^(?:static )?(?:const struct \w+|void|bool) (\w+)[(\[ ]", re.MULTILINE)
+FUNCTION = re.compile(r"^(?:static )?(?:const struct \w+|void|bool|uint64_t) (\w+)[(\[ ]", re.MULTILINE)
 
 # The ways in which the source defines a metric: a pattern, and templates for the name, the type and the HELP text.
 FORMS = (
@@ -36,6 +36,8 @@ FAMILIES = {
 
 # Each section has a title, the prefix of its names, and a pattern for "FILE FUNCTION NAME". The first match decides.
 SECTIONS = (
+    ("Node", "erlang_vm_", r"safety put_peers dist_"),
+    ("Node", "rabbitmq_", r"safety put_peers "),
     ("Cluster and replication", "warren_",
      r"zones |safety .* members|raft (put_(lag|pauses|groups) |scrape_own (build|group|leader|commit))"),
     ("Messages and queues", "warren_", r"ledger |queues ledger_figures |raft scrape_own (queues|messages|dead_letters|timers)_"),

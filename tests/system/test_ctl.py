@@ -377,7 +377,8 @@ def test_plugins_and_rest():
         tools = Tools(cluster)
         tools.run("rabbitmq-plugins", "enable", "rabbitmq_management", "rabbitmq_shovel")
         tools.run("rabbitmq-plugins", "enable", "rabbitmq_nonsense", code=70)
-        tools.run("rabbitmq-plugins", "is_enabled", "rabbitmq_prometheus")
+        tools.run("rabbitmq-plugins", "is_enabled", "rabbitmq_management", "rabbitmq_federation")
+        tools.run("rabbitmq-plugins", "is_enabled", "rabbitmq_prometheus", code=69)     # Its port is closed.
         tools.run("rabbitmq-plugins", "is_enabled", "rabbitmq_top", code=69)
         assert "rabbitmq_federation" in tools.run("rabbitmq-plugins", "list", "-m", "-q"), "list of plugins"
         tools.ctl("enable_feature_flag", "all")

@@ -7,6 +7,7 @@ from ..cli.call import POLL_INTERVAL, Call
 from ..cli.formatters import Message, Report
 from ..cli.outcome import TEMPORARY, Failure, Refused, Unreachable
 from ..cli.progress import Progress
+from ..cli.values import Atom, pair
 from ..client import facts, one_node
 from ..client.api import path_of
 from ..commands import CTL, DIAGNOSTICS, command
@@ -90,6 +91,8 @@ def marked(data, key):
 def cluster_status(call):
     require_majority(call)
     data = cluster_data(call)
+    if call.formatter == "erlang":
+        return Message(status_term(data))
     flags = [f"Flag: {flag['name']}, state: {flag['state']}" for flag in data["feature_flags"]]
     silent = sorted(set(data["disk_nodes"]) - set(data["running_nodes"]))
     none = f"(none) on the running nodes; unknown on {', '.join(silent)}" if silent else "(none)"
@@ -116,6 +119,15 @@ def cluster_status(call):
                        for node, there in data["listeners"].items() for listener in there] or ["(none)"]),
         ("Feature flags", flags or ["(none)"])]
     return Report(in_sections(sections), {**data, "standby": as_data(data["standby"])} if "standby" in data else data)
+
+
+def status_term(data):
+    """RabbitMQ prints a list of pairs. Chef searches it for the first three, and joins the cluster again if they are missing."""
+    first = {"nodes": [(Atom("disc"), [Atom(name) for name in data["disk_nodes"]])],
+             "running_nodes": [Atom(name) for name in data["running_nodes"]], "cluster_name": data["cluster_name"],
+             "partitions": [(Atom(node), [Atom(name) for name in others]) for node, others in data["partitions"].items()]}
+    others = {key: value for key, value in data.items() if key not in (*first, "disk_nodes", "ram_nodes")}
+    return "[" + ",\n ".join(pair(key, value) for key, value in {**first, **others}.items()) + "]"
 
 
 def tag_lines(tags):

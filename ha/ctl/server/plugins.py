@@ -1,6 +1,7 @@
 """rabbitmq-plugins. Warren's features are built in and always on, so they count as implicitly enabled.
 
 Enabling one adds it to the node's enabled_plugins, which deployment tools compare, and opens its default port.
+A plugin whose port is closed does not count as enabled, because Puppet and Chef would then never enable it.
 """
 
 import re
@@ -50,6 +51,12 @@ BUILT_IN = {
     "rabbitmq_web_mqtt": "MQTT over WebSocket",
     "rabbitmq_web_stomp": "STOMP over WebSocket",
 }
+# The listeners that a plugin opens, as in config/plugins.c.
+LISTENERS = {f"rabbitmq_{name}": set(protocols.split()) for name, protocols in {
+    "federation_management": "http", "federation_prometheus": "http/prometheus", "management": "http", "mqtt": "mqtt",
+    "prometheus": "http/prometheus", "shovel_management": "http", "shovel_prometheus": "http/prometheus", "stomp": "stomp",
+    "stream": "stream", "stream_management": "stream http", "web_amqp": "http/web-amqp", "web_mqtt": "mqtt http/web-mqtt",
+    "web_stomp": "stomp http/web-stomp"}.items()}
 # RabbitMQ ships these, so playbooks enable them. They are kept in the list, with a warning, and never run.
 LACKING = frozenset(f"rabbitmq_{name}" for name in (
     "auth_backend_internal_loopback aws jms_topic_exchange peer_discovery_aws "
@@ -71,7 +78,11 @@ class State:
         if self.has_event_exchange:
             self.explicit.add(EVENT_EXCHANGE)
         events_on = self.has_event_exchange if self.saved.running else EVENT_EXCHANGE in self.explicit
-        self.enabled = [name for name in self.available if name != EVENT_EXCHANGE or events_on]
+        listeners = facts.listeners_of(call, call.node) if self.saved.running else []
+        protocols = {listener["protocol"].replace("https", "http").removesuffix("/ssl") for listener in listeners}
+        protocols.update(*(LISTENERS.get(name, ()) for name in self.explicit))
+        self.enabled = [name for name in self.available
+                        if (name != EVENT_EXCHANGE or events_on) and protocols.issuperset(LISTENERS.get(name, ()))]
 
     def kind(self, name: str) -> str:
         """RabbitMQ's word for the state of a plugin."""

@@ -3,6 +3,7 @@
 #include <sys/resource.h>
 #include <time.h>
 
+#include "base/version.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/metrics/metrics.h"
@@ -10,9 +11,6 @@
 #include "node/http/stats/process.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
-
-
-
 
 bool scrape_identity(struct scrape *s, struct exposition *detailed)
 {
@@ -34,10 +32,11 @@ bool scrape_identity(struct scrape *s, struct exposition *detailed)
     expose_labelled(e, "identity_info", "untyped", "RabbitMQ node & cluster identity info", (const char *)labels.data,
                     1);
     buf_clear(&labels);
+    /* All versions of Warren report the same version of RabbitMQ. The suffix lets alerts on mixed versions fire. */
     buf_printf(&labels,
-               "{rabbitmq_version=\"%s\",prometheus_plugin_version=\"%s\",prometheus_client_version=\"none\","
+               "{rabbitmq_version=\"%s+warren.%s\",prometheus_plugin_version=\"%s\",prometheus_client_version=\"none\","
                "erlang_version=\"none\",product_name=\"%s\",product_version=\"%s\"}",
-               h->params.version, h->params.version, h->params.product, h->params.version);
+               h->params.version, warren_version, h->params.version, h->params.product, h->params.version);
     buf_put_u8(&labels, 0);
     expose_labelled(e, "build_info", "untyped", "RabbitMQ & Erlang/OTP version info", (const char *)labels.data, 1);
     buf_close(&labels);

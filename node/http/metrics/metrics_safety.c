@@ -68,14 +68,36 @@ static void put_drained(struct shard *s, void *arg)
     expose(arg, "members_down_drained", "gauge", "Drained members that are unreachable", down);
 }
 
+/* Alerts for RabbitMQ find a partition by these two metrics. Returns the number of reachable members. */
+static uint64_t put_peers(struct http *h, struct exposition *e)
+{
+    enum { LINK_PENDING = 1, LINK_UP = 3 };
+    struct exposition erlang = {e->out, "erlang_vm_"};
+    struct members members;
+    struct buf labels = {0};
+    uint64_t up = 0, down = 0;
+    members_open(h, &members);
+    expose_head(&erlang, "dist_node_state", "gauge", "3 while this node is connected to the peer, otherwise 1");
+    for (unsigned i = 0; i < NODE_IDS; i++) {
+        up += members.up[i];
+        if (!members.names[i] || i == node_settings(h->params.node)->node) continue;
+        down += !members.up[i];
+        buf_clear(&labels);
+        buf_put_u8(&labels, '{');
+        label_put(&labels, "peer", slice_str(members.names[i]));
+        buf_put_u8(&labels, '}');
+        expose_count(&erlang, "dist_node_state", buf_slice(&labels), members.up[i] ? LINK_UP : LINK_PENDING);
+    }
+    expose(e, "unreachable_cluster_peers_count", "gauge", "Members that this node cannot reach", down);
+    buf_close(&labels);
+    members_close(&members);
+    return up;
+}
+
 bool scrape_safety(struct scrape *s, struct exposition *outer)
 {
     struct exposition own = {outer->out, "warren_"};
-    struct members members;
-    uint64_t up = 0, leaderless = 0;
-    members_open(s->http, &members);
-    for (unsigned i = 0; i < NODE_IDS; i++) up += members.up[i];
-    members_close(&members);
+    uint64_t up = put_peers(s->http, outer), leaderless = 0;
     expose(&own, "members", "gauge", "Number of cluster members", members_count(s->http));
     expose(&own, "members_up", "gauge", "Reachable members, including this node", up);
     expose(&own, "degraded", "gauge", "1 while messages are confirmed with fewer copies, on the witness's vote",

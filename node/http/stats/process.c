@@ -2,10 +2,11 @@
 
 #include <dirent.h>
 #include <stdio.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
+
+#include "node/runtime/shard/descriptors.h"
 
 uint64_t process_open_files(void)
 {
@@ -21,8 +22,7 @@ uint64_t process_open_files(void)
 
 uint64_t process_files_max(void)
 {
-    struct rlimit limit;
-    return getrlimit(RLIMIT_NOFILE, &limit) ? 0 : (uint64_t)limit.rlim_cur;
+    return descriptors_client_limit();
 }
 
 uint64_t disk_free_bytes(const char *path)

@@ -41,6 +41,12 @@ bool descriptors_may_keep(int fd, enum descriptors_use use)
     return (rlim_t)fd < limit - reserve + share;
 }
 
+uint64_t descriptors_client_limit(void)
+{
+    rlim_t limit = current_limit();
+    return limit - reserve_of(limit);
+}
+
 bool descriptors_are_scarce(void)
 {
     rlim_t limit = current_limit(), reserve = reserve_of(limit);

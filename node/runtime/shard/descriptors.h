@@ -8,6 +8,7 @@
 #define WARREN_NODE_SHARD_DESCRIPTORS_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct logger;
 
@@ -25,6 +26,9 @@ enum descriptors_use {
 
 /* Returns whether the new descriptor `fd` is outside the part of the reserve that `use` must leave alone. */
 bool descriptors_may_keep(int fd, enum descriptors_use use);
+
+/* Returns the number of open descriptors at which the node refuses messaging clients. */
+uint64_t descriptors_client_limit(void);
 
 /* Returns whether the node is close to refusing messaging clients. Closed connections then give up their sockets. */
 bool descriptors_are_scarce(void);
