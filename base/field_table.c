@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/mem.h"
+
 #define SLICE_ARG(s) (int)(s).size, (s).size ? (const char *)(s).data : ""
 
 static struct slice long_bytes(struct reader *r)
@@ -173,6 +175,85 @@ static bool equal_at(const struct table_value *a, const struct table_value *b, i
 bool table_value_equal(const struct table_value *a, const struct table_value *b)
 {
     return equal_at(a, b, 0);
+}
+
+/* --- the canonical form --- */
+
+struct entry {
+    struct slice key, whole; /* `whole`: with the key and its value, as they stand in the table */
+};
+
+static int by_key(const void *left, const void *right)
+{
+    const struct entry *a = left, *b = right;
+    int order = slice_compare(a->key, b->key);
+    return order ? order : a->whole.data < b->whole.data ? -1 : 1;
+}
+
+void table_put_sorted(struct buf *b, struct slice table)
+{
+    struct entry *items = NULL;
+    size_t count = 0, capacity = 0;
+    struct reader r = reader_of(table);
+    struct slice key;
+    struct table_value v;
+    for (const uint8_t *at = r.at; table_next(&r, &key, &v); at = r.at) {
+        items = mem_grow(items, &capacity, count + 1, sizeof *items);
+        items[count++] = (struct entry){key, slice_of(at, (size_t)(r.at - at))};
+    }
+    if (count > 1) qsort(items, count, sizeof *items, by_key);
+    for (size_t i = 0; i < count; i++) buf_put_slice(b, items[i].whole);
+    mem_free(items);
+}
+
+static void put_canonical_entries(struct buf *b, struct slice table, int depth);
+
+static void put_canonical_value(struct buf *b, const struct table_value *v, int depth)
+{
+    struct buf nested = {0};
+    struct table_value item;
+    uint64_t bits;
+    uint8_t type = v->type == 'f' ? 'd' : v->type;
+    if (table_value_is_integer(v) || (!depth && type == 'T')) type = 'l';
+    if (!depth && type == 'x') type = 'S';
+    bool descends = (type == 'F' || type == 'A') && depth < FIELD_TABLE_DEPTH_MAX;
+    if (descends && type == 'F') put_canonical_entries(&nested, v->bytes, depth + 1);
+    for (struct reader r = reader_of(v->bytes); descends && type == 'A' && table_item(&r, &item);)
+        put_canonical_value(&nested, &item, depth + 1);
+    memcpy(&bits, &v->real, sizeof bits);
+    buf_put_u8(b, type);
+    buf_put_le64(b, type == 'd' ? bits : (uint64_t)v->integer);
+    buf_put_counted(b, descends ? buf_slice(&nested) : v->bytes);
+    buf_close(&nested);
+}
+
+static void put_canonical_entries(struct buf *b, struct slice table, int depth)
+{
+    struct buf sorted = {0};
+    struct slice key;
+    struct table_value v;
+    table_put_sorted(&sorted, table);
+    for (struct reader r = reader_of(buf_slice(&sorted)); table_next(&r, &key, &v);) {
+        buf_put_counted(b, key);
+        put_canonical_value(b, &v, depth);
+    }
+    buf_close(&sorted);
+}
+
+void table_put_canonical(struct buf *b, struct slice table)
+{
+    put_canonical_entries(b, table, 0);
+}
+
+bool table_means_same(struct slice a, struct slice b)
+{
+    struct buf left = {0}, right = {0};
+    table_put_canonical(&left, a);
+    table_put_canonical(&right, b);
+    bool is_same = slice_equal(buf_slice(&left), buf_slice(&right));
+    buf_close(&left);
+    buf_close(&right);
+    return is_same;
 }
 
 /* --- what refusals quote --- */

@@ -1,55 +1,26 @@
 /* Bindings: the index of each exchange, and auto-delete of sources that lost their last one. */
-#include <stdlib.h>
-
 #include "base/field_table.h"
 #include "router/members.h"
 #include "router/selector.h"
 #include "router/topology_internal.h"
 
-struct argument {
-    struct slice key, whole; /* `whole`: with the key and its value, as they stand in the table */
-};
-
-static int by_key(const void *left, const void *right)
-{
-    const struct argument *a = left, *b = right;
-    int order = slice_compare(a->key, b->key);
-    return order ? order : a->whole.data < b->whole.data ? -1 : 1; /* of one key: as they came */
-}
-
-/* In whatever order a client names the arguments, it means the same binding. */
-static void put_in_order(struct buf *b, struct slice arguments)
-{
-    struct argument *items = NULL;
-    size_t count = 0, capacity = 0;
-    struct reader r = reader_of(arguments);
-    struct slice key;
-    struct table_value v;
-    for (const uint8_t *at = r.at; table_next(&r, &key, &v); at = r.at) {
-        items = mem_grow(items, &capacity, count + 1, sizeof *items);
-        items[count++] = (struct argument){key, slice_of(at, (size_t)(r.at - at))};
-    }
-    if (count > 1) qsort(items, count, sizeof *items, by_key);
-    for (size_t i = 0; i < count; i++) buf_put_slice(b, items[i].whole);
-    mem_free(items);
-}
-
-static struct slice identity_of(struct slice source, struct slice destination, bool to_exchange, struct slice key,
-                                struct slice arguments)
+/* In whatever order and width a client encodes the arguments, it means the same binding. */
+static struct slice identity_of(const struct topology *t, struct slice source, struct slice destination, bool to_exchange,
+                                struct slice key, struct slice arguments)
 {
     struct buf b = {0};
     buf_put_u8(&b, to_exchange);
     buf_put_counted(&b, source);
     buf_put_counted(&b, destination);
     buf_put_counted(&b, key);
-    put_in_order(&b, arguments);
+    (t->ignores_widths ? table_put_canonical : table_put_sorted)(&b, arguments);
     return buf_slice(&b);
 }
 
-struct binding_record *binding_find(struct vhost *v, struct slice source, struct slice destination, bool to_exchange,
-                                    struct slice key, struct slice arguments)
+struct binding_record *binding_find(const struct topology *t, struct vhost *v, struct slice source, struct slice destination,
+                                    bool to_exchange, struct slice key, struct slice arguments)
 {
-    struct slice identity = identity_of(source, destination, to_exchange, key, arguments);
+    struct slice identity = identity_of(t, source, destination, to_exchange, key, arguments);
     struct binding_record *b = map_str_get(&v->bindings, identity);
     slice_drop(identity);
     return b;
@@ -59,7 +30,7 @@ bool topology_has_binding(const struct topology *t, struct slice vhost, struct s
                           struct slice key)
 {
     struct vhost *v = vhost_find(t, vhost);
-    return v && binding_find(v, exchange, queue, false, key, (struct slice){0});
+    return v && binding_find(t, v, exchange, queue, false, key, (struct slice){0});
 }
 
 void same_key_insert(struct binding_record *b, struct binding_record *before, struct binding_record *after)
@@ -103,6 +74,12 @@ static void count_footprint(struct topology *t, const struct binding_record *b, 
     footprint_count(t, b->source->vhost, creator, footprint_of_binding(&binding), sign);
 }
 
+static struct slice identity_of_record(const struct topology *t, const struct binding_record *b)
+{
+    struct slice destination = b->to_queue ? b->to_queue->base.name : b->to_exchange->base.name;
+    return identity_of(t, b->source->base.name, destination, b->to_exchange != NULL, b->routing_key, b->arguments);
+}
+
 struct binding_record *binding_create(struct topology *t, struct exchange_record *source,
                                       struct exchange_record *to_exchange, struct queue_entry *to_queue,
                                       struct slice key, struct slice arguments)
@@ -113,8 +90,7 @@ struct binding_record *binding_create(struct topology *t, struct exchange_record
     b->to_queue = to_queue;
     b->routing_key = slice_keep(key);
     b->arguments = slice_keep(arguments);
-    b->identity = identity_of(source->base.name, to_queue ? to_queue->base.name : to_exchange->base.name,
-                              to_exchange != NULL, key, arguments);
+    b->identity = identity_of_record(t, b);
     struct table_value text;
     if (table_find(arguments, slice_str(SELECTOR_ARGUMENT), &text) && text.type == 'S')
         b->selector = selector_create(text.bytes, &(struct err){0});
@@ -140,7 +116,7 @@ void binding_remove(struct topology *t, struct binding_record *b)
     if (source->kind == EXCHANGE_DIRECT) key_remove(source, b);
     if (source->kind == EXCHANGE_TOPIC) topic_remove(&source->topics, b);
     if (source->choices) choice_remove(source->choices, b);
-    map_str_remove(&source->vhost->bindings, b->identity);
+    if (b->identity.data) map_str_remove(&source->vhost->bindings, b->identity);
     ordered_remove(&t->bindings, b->serial);
     ordered_remove(&b->source->vhost->binding_order, b->serial);
     list_remove(&b->source_link);
@@ -153,6 +129,30 @@ void binding_remove(struct topology *t, struct binding_record *b)
     source->binding_count--;
     t->version++;
     if (source->base.auto_delete && list_empty(&source->from)) exchange_remove(t, source);
+}
+
+void bindings_follow_level(struct topology *t)
+{
+    struct binding_record *b;
+    if (t->ignores_widths == (topology_level(t) >= LEVEL_OF_VERSION_1_3)) return;
+    t->ignores_widths = !t->ignores_widths;
+    for (uint64_t cursor = 0; (b = ordered_next(&t->bindings, &cursor));) {
+        if (!b->arguments.size) continue;
+        map_str_remove(&b->source->vhost->bindings, b->identity);
+        slice_drop(b->identity);
+        b->identity = (struct slice){0};
+    }
+    for (uint64_t cursor = 0; (b = ordered_next(&t->bindings, &cursor));) {
+        if (b->identity.data) continue;
+        struct slice identity = identity_of_record(t, b);
+        if (map_str_get(&b->source->vhost->bindings, identity)) {
+            slice_drop(identity);
+            binding_remove(t, b); /* The older one stays, so this deletes no exchange. */
+        } else {
+            b->identity = identity;
+            map_str_set(&b->source->vhost->bindings, identity, b);
+        }
+    }
 }
 
 struct ends {
@@ -205,7 +205,7 @@ void binding_declare(struct topology *t, const struct topology_command *c, bool 
 {
     struct ends e;
     if (!find_ends(t, c, &e, r)) return;
-    if (!binding_find(e.vhost, c->source, c->name, c->to_exchange, c->routing_key, c->arguments)) {
+    if (!binding_find(t, e.vhost, c->source, c->name, c->to_exchange, c->routing_key, c->arguments)) {
         if (e.source->kind == EXCHANGE_HEADERS && !headers_check(c->arguments, r)) return;
         if (!choice_check_binding(e.source->kind, c->to_exchange, c->routing_key, r)) return;
         if (!check_selector(t, e.source, c->arguments, change, r)) return;
@@ -227,7 +227,7 @@ void binding_delete(struct topology *t, const struct topology_command *c, bool c
     struct ends e;
     bool there = find_ends(t, c, &e, r);
     struct binding_record *b =
-        e.vhost ? binding_find(e.vhost, c->source, c->name, c->to_exchange, c->routing_key, c->arguments) : NULL;
+        e.vhost ? binding_find(t, e.vhost, c->source, c->name, c->to_exchange, c->routing_key, c->arguments) : NULL;
     if (!there) {
         /* Unbinding what is not there succeeds, also from a queue that is another's. */
         if (r->reply_code == 404 || (r->reply_code == 405 && !b)) *r = (struct topology_result){0};

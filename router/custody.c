@@ -118,6 +118,11 @@ void custody_note_policy_change(struct topology *t, struct slice vhost)
     if (has_dead_letter_policy(t, vhost)) assume_forwarding(t, vhost);
 }
 
+void custody_note_arguments_change(struct topology *t, const struct queue_record *queue)
+{
+    if (!queue->is_log && custody_overlooks_forwarding(t, queue->group)) t->members->groups[queue->group].custody.has_forwarded = true;
+}
+
 void custody_note_policy_set(struct topology *t, struct slice vhost, struct slice value)
 {
     custody_note_policy_change(t, vhost);

@@ -85,5 +85,5 @@ bool footprint_next_user(const struct topology *t, uint64_t *cursor, struct slic
 bool footprint_includes_binding(const struct topology *t, struct slice vhost, const struct binding *b)
 {
     struct vhost *v = vhost_find(t, vhost);
-    return v && binding_find(v, b->source, b->destination, b->to_exchange, b->routing_key, b->arguments);
+    return v && binding_find(t, v, b->source, b->destination, b->to_exchange, b->routing_key, b->arguments);
 }

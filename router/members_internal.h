@@ -77,6 +77,8 @@ void custody_note_upgrade(struct topology *t, uint16_t old_level);
 void custody_note_policy_change(struct topology *t, struct slice vhost); /* Call it before the change. */
 /* The same before `value` is set. An import sets many policies in one entry, and this searches only once for them. */
 void custody_note_policy_set(struct topology *t, struct slice vhost, struct slice value);
+/* Call it before a queue's arguments change, because they may take its dead-letter exchange away. */
+void custody_note_arguments_change(struct topology *t, const struct queue_record *queue);
 void custody_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);
 bool removal_guard_permits(const struct topology *t, const struct topology_command *c, struct topology_result *r);
 void custody_encode(const struct topology *t, struct buf *b);

@@ -1,6 +1,7 @@
 #include "router/policy.h"
 
 #include "base/field_table.h"
+#include "base/split.h"
 #include "router/creator.h"
 #include "router/dead_letter_queue.h"
 #include "router/jms.h"
@@ -54,9 +55,14 @@ uint64_t policy_version(const struct topology *t)
 
 /* --- which fit --- */
 
-static bool fits(struct policy *p, struct slice name, enum policy_target target)
+static bool matches(struct policy *p, struct slice name, enum policy_target target)
 {
     return (p->targets & target) && policy_pattern(p) && pattern_matches(policy_pattern(p), name);
+}
+
+static bool fits(struct policy *p, struct slice name, enum policy_target target)
+{
+    return !p->combines && matches(p, name, target);
 }
 
 /* Returns the list from the first policy that fits on. It is empty if none does. */
@@ -115,7 +121,7 @@ static const struct policy *twin_for_type(ranked_policies list, enum policy_targ
     const struct policy *best = *list;
     if (!(best->targets & best->unsuited & type)) return NULL;
     for (const struct policy *p; (p = *++list);)
-        if ((p->targets & ~p->unsuited & type) && slice_equal(p->expression, best->expression)) return p;
+        if (!p->combines && (p->targets & ~p->unsuited & type) && slice_equal(p->expression, best->expression)) return p;
     return NULL;
 }
 
@@ -181,11 +187,77 @@ static const json_t *dead_letter_definition(const struct topology *t, ranked_pol
     return NULL;
 }
 
+/* A key that the queue would ignore in an ordinary policy must not hide the value of another policy. */
+static bool takes_key(const struct topology *t, const struct queue_record *queue, const struct policy *p, const struct setting_row *row)
+{
+    if (queue_arguments_of_log(queue->arguments)) return (row->flags & FROM_ANY_POLICY) || concerns_log(p->definition);
+    if (is_dead_letter_key(row->key) && is_private_from(t, p, queue)) return false;
+    return !dead_letter_queue_ignores_limit(queue->name, row->key, p->expression);
+}
+
+static bool is_federation_key(const char *key)
+{
+    return split_begins(slice_str(key), "federation-upstream");
+}
+
+const json_t *policy_federation(const struct policy_match *m)
+{
+    FOR_SETTINGS(row)
+        if (m->combined[row - setting_table] && is_federation_key(row->key)) return m->combined[row - setting_table]->definition;
+    return m->definition;
+}
+
+/* `queue` is NULL for an exchange. */
+static void combine(const struct topology *t, const struct policy *p, const struct queue_record *queue, struct policy_match *m)
+{
+    bool is_federated = policy_federation(m) != m->definition; /* The three keys exclude each other. */
+    FOR_SETTINGS(row) {
+        if (!row->key || m->combined[row - setting_table] || !json_object_get(p->definition, row->key)) continue;
+        if ((queue && !takes_key(t, queue, p, row)) || (is_federated && is_federation_key(row->key))) continue;
+        m->combined[row - setting_table] = p;
+        m->is_combined = true;
+    }
+}
+
+static const struct policy *combining_policy(const struct policy_match *m, const char *key)
+{
+    const struct setting_row *row = m->is_combined ? setting_of_key(key) : NULL;
+    return row ? m->combined[row - setting_table] : NULL;
+}
+
+/* Returns the definition of the combining policy that gives the key, or else `otherwise`. */
+static const json_t *definition_for(const struct policy_match *m, const char *key, const json_t *otherwise)
+{
+    const struct policy *p = combining_policy(m, key);
+    return p ? p->definition : otherwise;
+}
+
+static void add_combined_keys(const struct policy_match *m, json_t *definition)
+{
+    FOR_SETTINGS(row) {
+        const struct policy *p = m->combined[row - setting_table];
+        if (p) json_object_set(definition, row->key, json_object_get(p->definition, row->key));
+    }
+}
+
+json_t *policy_combined_names(const struct policy_match *m)
+{
+    json_t *names = m->is_combined ? json_array() : NULL;
+    for (size_t i = 0; names && i < SETTINGS_MAX; i++) {
+        size_t first = 0;
+        while (m->combined[first] != m->combined[i]) first++;
+        if (!m->combined[i] || first < i) continue;
+        json_array_append_new(names, json_stringn((const char *)m->combined[i]->item->name.data, m->combined[i]->item->name.size));
+    }
+    return names;
+}
+
 /* `queue` is NULL for an exchange. */
 static void match(const struct topology *t, struct slice vhost, struct slice name, enum policy_target target,
                   const struct queue_record *queue, struct policy_match *m)
 {
-    ranked_policies best = fitting(policy_index_candidates(t, REGISTRY_POLICY, vhost, name), name, target), chosen = best;
+    ranked_policies candidates = policy_index_candidates(t, REGISTRY_POLICY, vhost, name);
+    ranked_policies best = fitting(candidates, name, target), chosen = best;
     ranked_policies of_operators = fitting(policy_index_candidates(t, REGISTRY_OPERATOR_POLICY, vhost, name), name, target);
     bool chooses = (target & (CLASSIC_QUEUES | QUORUM_QUEUES)) && topology_level(t) >= LEVEL_OF_VERSION_1_3;
     if (chooses) chosen = choose_by_type(t, best, queue, target);
@@ -197,6 +269,8 @@ static void match(const struct topology *t, struct slice vhost, struct slice nam
     if (chooses && own) m->replay_definition = replay_definition(best, queue, target);
     if (chooses && own) m->dead_letter_definition = dead_letter_definition(t, chosen, queue, target);
     if (chooses && own) m->is_private = is_private_from(t, own, queue);
+    for (; *candidates; candidates++)
+        if ((*candidates)->combines && matches(*candidates, name, target)) combine(t, *candidates, queue, m);
     if (target != STREAMS) return;
     const struct policy *compacting = compacting_policy(t, best, queue);
     m->fallback = compacting ? (struct policy_fallback){compacting->item, compacting->definition} : fallback_of(t, best, queue);
@@ -287,6 +361,7 @@ const json_t *policy_key_value(const struct policy_match *m, const char *key)
     if (m->is_private && is_dead_letter_key(key)) own = NULL;
     if (!own && m->fallback.definition && is_stream_key(key)) own = json_object_get(m->fallback.definition, key);
     if (!own) own = json_object_get(further_definition(m, key), key);
+    if (combining_policy(m, key)) own = json_object_get(combining_policy(m, key)->definition, key);
     if (!operators) operators = json_object_get(m->operator_fallback.definition, key);
     if (!own || !operators) return own ? own : operators;
     if (is_lower_rate(key, own, operators)) return own;
@@ -297,13 +372,14 @@ const json_t *policy_key_value(const struct policy_match *m, const char *key)
 
 json_t *policy_effective_definition(const struct policy_match *m)
 {
-    json_t *all = json_object();
-    const json_t *const sources[] = {m->definition, m->operator_definition, m->replay_definition, m->dead_letter_definition};
+    json_t *all = json_object(), *combined = json_object(), *value;
+    const json_t *const sources[] = {m->definition, m->operator_definition, m->replay_definition, m->dead_letter_definition, combined};
     const char *key;
-    json_t *value;
+    add_combined_keys(m, combined);
     for (size_t i = 0; i < sizeof sources / sizeof *sources; i++)
         json_object_foreach((json_t *)sources[i], key, value)
             if (policy_key_value(m, key)) json_object_set(all, key, (json_t *)policy_key_value(m, key));
+    json_decref(combined);
     return all;
 }
 
@@ -348,9 +424,10 @@ static json_t *in_force_for_log(struct policy_match *m)
         json_decref(more);
         m->policy = m->fallback.item;
     }
+    if (!json_object_size(own)) m->policy = NULL;
+    add_combined_keys(m, own);
     struct policy_match kept = {.definition = own, .operator_definition = operators};
     json_t *all = policy_effective_definition(&kept);
-    if (!json_object_size(kept.definition)) m->policy = NULL;
     if (!json_object_size(operators)) m->operator_policy = NULL;
     json_decref(own);
     json_decref(operators);
@@ -361,7 +438,7 @@ static json_t *in_force_for_log(struct policy_match *m)
 static const json_t *value_for_queue(const struct policy_match *m, const struct queue_record *queue, const char *key)
 {
     if (dead_letter_queue_ignores_key(queue->name, key)) return NULL;
-    if (dead_letter_queue_ignores_limit(queue->name, key, m->pattern))
+    if (dead_letter_queue_ignores_limit(queue->name, key, m->pattern) && !combining_policy(m, key))
         return json_object_get(m->operator_definition, key);
     return policy_key_value(m, key);
 }
@@ -377,6 +454,21 @@ json_t *policy_in_force(const struct queue_record *queue, struct policy_match *m
         else json_object_del(all, row->key);
     }
     return all;
+}
+
+/* Values are told apart by their address. All `true` have one, as have all `false`, so the order matters too. */
+const struct registry_item *policy_source(const struct topology *t, const struct queue_record *queue, const struct setting_row *row,
+                                          const json_t *value)
+{
+    struct policy_match m;
+    policy_of_queue(t, queue, &m);
+    if (combining_policy(&m, row->key) && json_object_get(definition_for(&m, row->key, NULL), row->key) == value)
+        return combining_policy(&m, row->key)->item;
+    for (enum registry_kind kind = REGISTRY_POLICY; kind <= REGISTRY_OPERATOR_POLICY; kind++)
+        for (ranked_policies list = policy_index_candidates(t, kind, queue->vhost, queue->name); *list; list++)
+            if (json_object_get((*list)->definition, row->key) == value && (!json_is_boolean(value) || (*list)->item == m.policy))
+                return (*list)->item;
+    return NULL;
 }
 
 /* Returns a negative number for a value that sets nothing, and 0 for any other string. */
@@ -406,6 +498,13 @@ static void merge_value(const struct setting_row *row, enum setting_merge rule, 
     if (number >= 0 && (limit < 0 || number < limit)) setting_set(row, settings, number, text);
 }
 
+bool policy_value_is_in_force(const struct setting_row *row, const json_t *value, const struct queue_settings *settings)
+{
+    struct queue_settings with_value = *settings;
+    merge_value(row, MERGE_POLICY_FIRST, value, &with_value);
+    return setting_is_same(row, &with_value, settings);
+}
+
 /* Limits apply to a compacted stream only if whoever asks for compaction also sets one. Otherwise a policy for all
  * streams would delete the last values of keys. */
 static void choose_compaction(bool has_limit, struct queue_settings *settings)
@@ -431,10 +530,11 @@ static void merge_into_stream(const struct topology *t, const struct policy_matc
     const json_t *operators =
         m->operator_fallback.definition ? m->operator_fallback.definition : m->operator_definition;
     struct compaction_settings *c = &settings->compaction;
-    bool has_limit = c->header.size ? settings->log_age_ms >= 0 || settings->max_length_bytes >= 0 : has_retention(own);
+    bool has_limit = c->header.size ? settings->log_age_ms >= 0 || settings->max_length_bytes >= 0
+                                    : has_retention(definition_for(m, COMPACTION_KEY, own));
     FOR_SETTINGS(row)
         if (merges_into_streams(row) && !(row->merge == MERGE_ARGUMENT_FIRST && has_argument(stream, row)))
-            merge_value(row, MERGE_POLICY_FIRST, json_object_get(own, row->key), settings);
+            merge_value(row, MERGE_POLICY_FIRST, json_object_get(definition_for(m, row->key, own), row->key), settings);
     choose_compaction(has_limit, settings);
     kafka_topic_apply_config(t, stream, settings);
     FOR_SETTINGS(row)
@@ -530,7 +630,7 @@ bool policy_queue_arguments(const struct topology *t, const struct queue_record 
     if (!queue_arguments_decode(queue->arguments, out, NULL)) return false;
     policy_of_queue(t, queue, &m);
     if (out->is_log) merge_into_stream(t, &m, queue, out);
-    else if (m.definition || m.operator_definition) merge_into_queue(&m, queue, out);
+    else if (m.definition || m.operator_definition || m.is_combined) merge_into_queue(&m, queue, out);
     FOR_SETTINGS(row) /* An older node stores an argument that it does not know. */
         if (!setting_is_available(row, level)) setting_set(row, out, QUEUE_NO_LIMIT, (struct slice){0});
     if (out->retry_delays.count || out->retry_multiplier > 0) complete_retry(&m, queue, out);

@@ -79,15 +79,20 @@ static bool is_too_new(const struct setting_row *row, uint16_t level)
 
 bool policy_check_level(const struct topology *t, const struct registry_item *item, struct topology_result *r)
 {
-    const struct setting_row *newer = NULL;
+    struct {
+        const char *key;
+        int level;
+    } newer = {0};
     json_t *policy = json_of(item->value, NULL);
     const json_t *definition = json_object_get(policy, "definition");
     FOR_SETTINGS(row)
-        if (row->key && is_too_new(row, topology_level(t)) && json_object_get(definition, row->key)) newer = row;
+        if (row->key && is_too_new(row, topology_level(t)) && json_object_get(definition, row->key))
+            newer.key = row->key, newer.level = row->level;
+    if (json_object_get(policy, POLICY_COMBINE_KEY) && topology_level(t) < LEVEL_OF_VERSION_1_3)
+        newer.key = POLICY_COMBINE_KEY, newer.level = LEVEL_OF_VERSION_1_3;
     json_decref(policy);
-    if (newer)
-        refuse(r, 400, "%s requires feature level %d; start and upgrade all nodes first", newer->key, newer->level);
-    return !newer;
+    if (newer.key) refuse(r, 400, "%s requires feature level %d; start and upgrade all nodes first", newer.key, newer.level);
+    return !newer.key;
 }
 
 static bool one_upstream(const json_t *definition, struct topology_result *r)

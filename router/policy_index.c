@@ -7,6 +7,7 @@
 #include "router/json.h"
 #include "router/pattern.h"
 #include "router/pattern_prefixes.h"
+#include "router/policy.h"
 #include "router/topology_internal.h"
 
 enum {
@@ -154,6 +155,7 @@ static struct policy *decode(const struct registry_item *item)
     p->targets = targets_of(json_text(p->value, "apply-to"));
     p->unsuited = unsuited_types(p->definition);
     p->traits = traits_of(p);
+    p->combines = json_is_true(json_object_get(p->value, POLICY_COMBINE_KEY));
     return p;
 }
 

@@ -28,6 +28,7 @@ struct policy {
     unsigned targets;        /* bits of enum policy_target */
     unsigned unsuited;       /* the queue types that lack one of its keys in RabbitMQ */
     unsigned traits;         /* a bit for each enum policy_trait */
+    bool combines;           /* POLICY_COMBINE_KEY */
     bool is_compiled;        /* Many policies never meet a name on this shard. */
     struct pattern *pattern; /* Read it with policy_pattern(). */
 };

@@ -7,6 +7,7 @@
 #include "router/members_internal.h"
 #include "router/queue_arguments.h"
 #include "router/queue_changes.h"
+#include "router/queue_update.h"
 #include "router/setting_table.h"
 
 bool topology_is_reply_queue(struct slice name)
@@ -57,6 +58,13 @@ void queue_set_group(struct topology *t, struct queue_entry *q, uint32_t group)
     count_in_group(t, q, 1);
 }
 
+void queue_count_footprint(struct topology *t, const struct queue_entry *q, int sign)
+{
+    struct footprint sum = footprint_of_queue(q->base.name, q->base.arguments);
+    sum.bytes += 2 * q->base.previous_arguments.size;
+    footprint_count(t, q->vhost, q->creator, sum, sign);
+}
+
 struct queue_entry *queue_create(struct topology *t, struct vhost *v, const struct queue_record *what,
                                  struct slice creator)
 {
@@ -65,6 +73,7 @@ struct queue_entry *queue_create(struct topology *t, struct vhost *v, const stru
     q->base.vhost = v->name;
     q->base.name = slice_keep(what->name);
     q->base.arguments = slice_keep(what->arguments);
+    if (what->previous_arguments.data) q->base.previous_arguments = slice_keep(what->previous_arguments);
     q->base.is_log = queue_arguments_of_log(what->arguments);
     q->creator = slice_keep(creator);
     q->vhost = v;
@@ -77,7 +86,7 @@ struct queue_entry *queue_create(struct topology *t, struct vhost *v, const stru
     ordered_add(&t->queues, q->base.id, q);
     ordered_add(&v->queue_order, q->base.id, q);
     count_reply_queue(t, q, 1);
-    footprint_count(t, q->vhost, q->creator, footprint_of_queue(q->base.name, q->base.arguments), 1);
+    queue_count_footprint(t, q, 1);
     if (q->base.id > t->last_queue_id) t->last_queue_id = q->base.id;
     count_in_group(t, q, 1);
     handover_count(t, &q->base, true);
@@ -95,7 +104,7 @@ void queue_remove(struct topology *t, struct queue_entry *q)
     if (q->base.is_log) registry_remove(t, &config);
     if (q->base.exclusive) remove_from_owner(t, q);
     count_reply_queue(t, q, -1);
-    footprint_count(t, q->vhost, q->creator, footprint_of_queue(q->base.name, q->base.arguments), -1);
+    queue_count_footprint(t, q, -1);
     map_str_remove(&q->vhost->queues, q->base.name);
     sorted_set_remove(&q->vhost->queue_names, q->base.name);
     map_u64_remove(&t->queues_by_id, q->base.id);
@@ -107,6 +116,7 @@ void queue_remove(struct topology *t, struct queue_entry *q)
     handover_count(t, &q->base, false);
     slice_drop(q->base.name);
     slice_drop(q->base.arguments);
+    slice_drop(q->base.previous_arguments);
     slice_drop(q->creator);
     mem_free(q);
     t->version++;
@@ -126,16 +136,21 @@ static bool others(const struct queue_entry *q, uint64_t connection)
     return q->base.exclusive && q->base.owner != connection;
 }
 
-static bool same_arguments(const struct topology *t, const struct queue_entry *q, const struct topology_command *c,
+static bool same_arguments(const struct topology *t, struct slice arguments, const struct topology_command *c,
                            enum setting_equivalence which, struct topology_result *r)
 {
     FOR_SETTINGS(row) {
         const char *const keys[] = {row->argument, NULL};
         if (row->equivalence != which || topology_level(t) < row->level) continue;
-        if (!equivalent_arguments(t, r, "queue", c->name, c->vhost, keys, c->arguments, q->base.arguments))
-            return false;
+        if (!equivalent_arguments(t, r, "queue", c->name, c->vhost, keys, c->arguments, arguments)) return false;
     }
     return true;
+}
+
+bool queue_update_is_equivalent(const struct topology *t, struct slice given, struct slice arguments)
+{
+    struct topology_command c = {.vhost = slice_str(""), .name = slice_str(""), .arguments = given};
+    return same_arguments(t, arguments, &c, COMPARE_ALWAYS, &(struct topology_result){0});
 }
 
 static bool same_queue(const struct topology *t, const struct queue_entry *q, const struct topology_command *c,
@@ -147,9 +162,15 @@ static bool same_queue(const struct topology *t, const struct queue_entry *q, co
         locked(r, c->name, c->vhost);
         return false;
     }
-    return equivalent_flag(r, "queue", c->name, c->vhost, "durable", c->durable, q->base.durable) &&
-           equivalent_flag(r, "queue", c->name, c->vhost, "auto_delete", c->auto_delete, q->base.auto_delete) &&
-           same_arguments(t, q, c, COMPARE_ALWAYS, r) && (!typed || same_arguments(t, q, c, COMPARE_IF_STRICT, r));
+    if (!equivalent_flag(r, "queue", c->name, c->vhost, "durable", c->durable, q->base.durable) ||
+        !equivalent_flag(r, "queue", c->name, c->vhost, "auto_delete", c->auto_delete, q->base.auto_delete))
+        return false;
+    struct slice current = q->base.arguments, previous = q->base.previous_arguments;
+    struct topology_result ignored;
+    if (previous.data && same_arguments(t, previous, c, COMPARE_ALWAYS, &ignored) &&
+        (!typed || same_arguments(t, previous, c, COMPARE_IF_STRICT, &ignored)))
+        return true;
+    return same_arguments(t, current, c, COMPARE_ALWAYS, r) && (!typed || same_arguments(t, current, c, COMPARE_IF_STRICT, r));
 }
 
 uint32_t topology_group_queues(const struct topology *t, uint32_t group)

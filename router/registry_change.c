@@ -64,6 +64,7 @@ bool policy_is_changed_by(const struct topology_command *c)
 {
     struct registry_item item;
     struct topology_result ignored;
+    if (c->type == TOPOLOGY_QUEUE_ARGUMENTS) return true;
     if ((c->type != TOPOLOGY_SET && c->type != TOPOLOGY_CLEAR) || !item_of(c, &item, &ignored)) return false;
     return is_policy(item.kind) || is_topic_config(&item);
 }

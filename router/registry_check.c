@@ -183,17 +183,20 @@ static bool check_user(const json_t *v, const struct registry_item *item, struct
 static bool check_policy(const json_t *v, const struct registry_item *item, struct topology_result *r)
 {
     static const char *const kinds[] = {"all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams"};
-    static const char *const keys[] = {"apply-to", "definition", "pattern", "priority"};
+    static const char *const keys[] = {"apply-to", "definition", "pattern", "priority", POLICY_COMBINE_KEY};
     const char *key;
     const json_t *definition = json_object_get(v, "definition"), *priority = json_object_get(v, "priority");
     json_t *value;
     json_object_foreach((json_t *)v, key, value)
     {
         bool known = !strcmp(key, POLICY_OWNER_KEY) && json_is_string(value);
-        for (size_t i = 0; i < 4; i++) known = known || !strcmp(key, keys[i]);
+        for (size_t i = 0; i < 5; i++) known = known || !strcmp(key, keys[i]);
         if (!known)
             return no(r, "Validation failed\n\nUnrecognised terms [%s] in %.*s\n", key, SLICE_FORMAT(item->name));
     }
+    const json_t *combines = json_object_get(v, POLICY_COMBINE_KEY);
+    if (combines && !json_is_boolean(combines)) return failed(r, POLICY_COMBINE_KEY, "a boolean", combines);
+    if (combines && item->kind != REGISTRY_POLICY) return no(r, "Validation failed\n\nan operator policy cannot be marked as combining\n");
     if (!want_text(v, "pattern", true, item->name, r)) return false;
     if (!definition) return missing(r, "definition", item->name);
     if (!json_is_object(definition)) return failed(r, "definition", "a map", definition);

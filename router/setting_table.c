@@ -268,6 +268,8 @@ const struct setting_row setting_table[] = {
 };
 // clang-format on
 
+_Static_assert(sizeof setting_table / sizeof *setting_table <= SETTINGS_MAX, "arrays have a slot for each row");
+
 const struct setting_row *setting_of_argument(struct slice argument)
 {
     FOR_SETTINGS(row)
@@ -308,6 +310,22 @@ int64_t setting_get(const struct setting_row *row, const struct queue_settings *
     if (has_byte_field(row)) return *field;
     memcpy(&number, field, sizeof number);
     return number;
+}
+
+struct slice setting_get_text(const struct setting_row *row, const struct queue_settings *settings)
+{
+    struct slice text;
+    CHECK(row->field);
+    memcpy(&text, (const uint8_t *)settings + row->field - 1, sizeof text);
+    return text;
+}
+
+bool setting_is_same(const struct setting_row *row, const struct queue_settings *a, const struct queue_settings *b)
+{
+    if (row->type == VALUE_DELAYS) return !memcmp(&a->retry_delays, &b->retry_delays, sizeof a->retry_delays);
+    if (!setting_is_string(row)) return setting_get(row, a) == setting_get(row, b);
+    struct slice left = setting_get_text(row, a), right = setting_get_text(row, b);
+    return !left.data == !right.data && slice_equal(left, right);
 }
 
 void setting_set(const struct setting_row *row, struct queue_settings *settings, int64_t number, struct slice text)

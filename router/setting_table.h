@@ -82,6 +82,8 @@ struct setting_row {
     const char *meaning;        /* Markdown for the reference page. NULL if the setting has no effect. */
 };
 
+enum { SETTINGS_MAX = 80 /* rows */ };
+
 /* In RabbitMQ's order, which decides the argument that a refusal names. A row without flags ends the table. */
 extern const struct setting_row setting_table[];
 
@@ -99,6 +101,12 @@ bool setting_is_available(const struct setting_row *row, uint16_t level);
 
 /* Returns the field of a row whose type is not a string. */
 int64_t setting_get(const struct setting_row *row, const struct queue_settings *settings);
+
+/* Returns the field of a row whose type is a string. */
+struct slice setting_get_text(const struct setting_row *row, const struct queue_settings *settings);
+
+/* Returns true if the row's field has the same value in both. */
+bool setting_is_same(const struct setting_row *row, const struct queue_settings *a, const struct queue_settings *b);
 
 /* Sets the row's field, if it has one: a string borrows `text`, and all other types take `number`. */
 void setting_set(const struct setting_row *row, struct queue_settings *settings, int64_t number, struct slice text);

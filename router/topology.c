@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "router/policy_index.h"
 #include "router/queue_changes.h"
+#include "router/queue_update.h"
 #include "router/skipped_ids.h"
 
 struct slice slice_keep(struct slice s)
@@ -139,6 +140,9 @@ static void carry_out(struct topology *t, const struct topology_command *c, bool
     case TOPOLOGY_QUEUE_DELETE:
         queue_delete(t, c, change, r);
         break;
+    case TOPOLOGY_QUEUE_ARGUMENTS:
+        queue_update_apply(t, c, change, r);
+        break;
     case TOPOLOGY_BIND:
         binding_declare(t, c, change, r);
         if (change && r->created) kafka_config_inherit(t, c);
@@ -187,6 +191,7 @@ void topology_apply(struct topology *t, uint64_t index, const struct topology_co
 {
     uint64_t policies = t->policy_version;
     carry_out(t, c, true, result);
+    bindings_follow_level(t);
     if (!result->reply_code && t->policy_version != policies) t->policy_index = index;
     if (!result->reply_code) t->index = index;
 }

@@ -48,6 +48,7 @@ struct queue_record {
     uint8_t paused;         /* bits of enum queue_pause: what an operator has stopped */
     uint64_t owner;         /* exclusive: the connection (a port_id-like number); else 0 */
     struct slice arguments; /* field table without its length, as declared */
+    struct slice previous_arguments; /* before their last change (queue_update.h); data NULL: they have never changed */
     bool is_log;            /* by its arguments: a log queue */
     uint64_t binds;         /* of an MQTT session: how many BIND commands it has had, even without effect */
     struct queue_handover handover;
@@ -80,6 +81,7 @@ enum topology_command_type {
     TOPOLOGY_SITE,    /* site.h */
     TOPOLOGY_SKIP_IDS, /* skipped_ids.h */
     TOPOLOGY_HANDOVER, /* handover.h */
+    TOPOLOGY_QUEUE_ARGUMENTS, /* queue_update.h */
     TOPOLOGY_COMMANDS /* one above the last that this program knows */
 };
 struct topology_command {
@@ -91,7 +93,7 @@ struct topology_command {
     bool compares_labels; /* QUEUE_DECLARE: of a queue that is there, arguments without effect count, too */
     uint64_t connection;  /* the caller, for exclusive queues; also the owner of a new one; OWNERS_GONE: the one */
     union {
-        uint64_t queue_id;       /* QUEUE_DELETE: 0 = by name; UNBIND: 0, or only while it has `epoch` binds */
+        uint64_t queue_id;       /* QUEUE_DELETE, QUEUE_ARGUMENTS: 0 = by name; UNBIND: 0, or only while it has `epoch` binds */
         uint64_t avoided_spares; /* QUEUE_DECLARE: see topology_avoided_spares() */
     };
     uint32_t group;           /* QUEUE_DECLARE: one that the declarer prefers; 0: none (topology_group_for()) */

@@ -17,6 +17,7 @@ enum {
     FLAG_EXCLUSIVE = 2,
     FLAG_AUTO_DELETE = 4,
     FLAG_INTERNAL = 8,
+    FLAG_HAS_PREVIOUS = 8, /* of a queue */
     FLAG_HAS_CREATOR = 16,
     FLAG_TO_EXCHANGE = 32,
     FLAG_DELIVERIES_PAUSED = 64,
@@ -25,7 +26,7 @@ enum {
 enum {
     EXCHANGE_FLAGS = FLAG_DURABLE | FLAG_AUTO_DELETE | FLAG_INTERNAL | FLAG_HAS_CREATOR,
     QUEUE_FLAGS = FLAG_DURABLE | FLAG_EXCLUSIVE | FLAG_AUTO_DELETE | FLAG_DELIVERIES_PAUSED | FLAG_PUBLISHES_PAUSED |
-                  FLAG_HAS_CREATOR,
+                  FLAG_HAS_CREATOR | FLAG_HAS_PREVIOUS,
 };
 #define GROUP_HAS_HANDOVER (UINT32_C(1) << 31)
 #define QUEUE_ID_MAX (UINT64_MAX / 2) /* leaves room for the next id and for cursors */
@@ -101,7 +102,7 @@ static void encode_with_site(const struct topology *t, const struct site *site, 
     for (cursor = 0; (record = ordered_next(&t->queues, &cursor));) {
         struct queue_entry *q = record;
         buf_put_u8(b, flags_of(q->base.durable, q->base.exclusive, q->base.auto_delete, false, q->creator) |
-                          pause_flags(q->base.paused));
+                          pause_flags(q->base.paused) | (q->base.previous_arguments.data ? FLAG_HAS_PREVIOUS : 0));
         buf_put_le64(b, q->base.id);
         buf_put_le32(b, q->base.group | (q->base.handover.serial ? GROUP_HAS_HANDOVER : 0));
         if (q->base.handover.serial) handover_encode(&q->base.handover, b);
@@ -109,6 +110,7 @@ static void encode_with_site(const struct topology *t, const struct site *site, 
         buf_put_counted(b, q->vhost->name);
         buf_put_counted(b, q->base.name);
         buf_put_counted(b, q->base.arguments);
+        if (q->base.previous_arguments.data) buf_put_counted(b, q->base.previous_arguments);
         if (!q->base.durable) buf_put_varint(b, q->era);
         if (q->creator.size) buf_put_counted(b, q->creator);
         fiber_worked(f, COST_RECORD);
@@ -198,6 +200,7 @@ static bool restore_queue(struct topology *t, struct reader *r, uint64_t last_qu
     struct vhost *v = vhost_find(t, read_name(r));
     q.name = read_name(r);
     q.arguments = reader_counted(r);
+    if (flags & FLAG_HAS_PREVIOUS) q.previous_arguments = reader_counted(r);
     uint64_t era = q.durable ? 0 : reader_varint(r);
     struct slice creator = read_creator(r, flags);
     if (r->failed || !v || map_str_get(&v->queues, q.name)) return false;
@@ -216,7 +219,7 @@ static bool restore_binding(struct topology *t, struct reader *r)
     struct exchange_record *from = map_str_get(&v->exchanges, source);
     struct exchange_record *exchange = to_exchange ? map_str_get(&v->exchanges, destination) : NULL;
     struct queue_entry *queue = to_exchange ? NULL : map_str_get(&v->queues, destination);
-    if (!from || (!exchange && !queue) || binding_find(v, source, destination, to_exchange, key, arguments))
+    if (!from || (!exchange && !queue) || binding_find(t, v, source, destination, to_exchange, key, arguments))
         return false;
     struct topology_result ignored;
     if (!choice_check_binding(from->kind, to_exchange, key, &ignored)) return false;
@@ -266,6 +269,7 @@ int topology_restore(struct topology *t, struct slice bytes, struct err *err)
     }
     ok = ok && has_step == (topology_level(fresh) >= LEVEL_OF_VERSION_1);
     if (ok) {
+        bindings_follow_level(fresh);
         fresh->restores = t->restores + 1;
         struct topology old = *t;
         *t = *fresh;

@@ -145,6 +145,7 @@ struct topology {
     struct queue_changes *queue_changes;
     struct registry_changes *registry_changes; /* may be NULL */
     bool seeded;
+    bool ignores_widths; /* of numbers in the arguments of bindings; see bindings_follow_level() */
     struct members *members;
     struct site *site;
     uint64_t era; /* grows when there is a newcomer, and was none */
@@ -231,8 +232,12 @@ struct queue_entry *queue_create(struct topology *t, struct vhost *v, const stru
                                  struct slice creator);
 void queue_remove(struct topology *t, struct queue_entry *q);
 void queue_set_group(struct topology *t, struct queue_entry *q, uint32_t group);
-struct binding_record *binding_find(struct vhost *v, struct slice source, struct slice destination, bool to_exchange,
-                                    struct slice key, struct slice arguments);
+void queue_count_footprint(struct topology *t, const struct queue_entry *q, int sign);
+/* From LEVEL_OF_VERSION_1_3 on, bindings are the same if their arguments have the same canonical form. Once the level says so,
+ * this keeps the oldest of each such set. */
+void bindings_follow_level(struct topology *t);
+struct binding_record *binding_find(const struct topology *t, struct vhost *v, struct slice source, struct slice destination,
+                                    bool to_exchange, struct slice key, struct slice arguments);
 struct binding_record *binding_create(struct topology *t, struct exchange_record *source,
                                       struct exchange_record *to_exchange, struct queue_entry *to_queue,
                                       struct slice key, struct slice arguments);

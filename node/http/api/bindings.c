@@ -2,6 +2,7 @@
 #include <ctype.h>
 #include <stdio.h>
 
+#include "base/field_table.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/reader.h"
@@ -48,7 +49,10 @@ static void put_quoted(struct buf *b, struct slice key)
 static void put_hash(struct buf *b, struct slice arguments)
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    uint64_t hash = hash_bytes(arguments.data, arguments.size, 0);
+    struct buf canonical = {0};
+    table_put_canonical(&canonical, arguments);
+    uint64_t hash = hash_bytes(canonical.data, canonical.size, 0);
+    buf_close(&canonical);
     for (unsigned i = 0; i < HASH_SIZE; i++) buf_put_u8(b, (uint8_t)digits[hash >> (6 * i) & 63]);
 }
 

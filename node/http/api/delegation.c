@@ -185,7 +185,7 @@ struct matching {
     uint64_t cursor;
     bool more;
     struct buf names;                 /* counted */
-    bool wants_dead_letter_exchanges; /* Collect these arguments of the queues instead of their names. */
+    bool wants_dead_letter_exchanges; /* Collect these settings of the queues instead of their names. */
 };
 
 static void find_matches(struct shard *s, void *arg)
@@ -199,10 +199,10 @@ static void find_matches(struct shard *s, void *arg)
         if (!m->more) continue;
         struct slice name = q ? q->name : x->name;
         if (!name.size || topology_is_reply_queue(name) || !pattern_matches(m->pattern, name)) continue;
-        if (q && m->wants_dead_letter_exchanges &&
-            !amqp_table_find_string(q->arguments, "x-dead-letter-exchange", &name))
-            continue;
-        buf_put_counted(&m->names, name);
+        struct queue_settings settings;
+        if (!m->wants_dead_letter_exchanges) buf_put_counted(&m->names, name);
+        else if (q && policy_queue_arguments(t, q, &settings) && settings.has_dead_letter_exchange)
+            buf_put_counted(&m->names, settings.dead_letter_exchange);
     }
 }
 
@@ -257,7 +257,7 @@ static bool check_matches(struct request *r, struct slice vhost, const json_t *p
     return allowed;
 }
 
-/* The policy's dead-letter routing key also applies to queues that name their own dead-letter exchange. */
+/* The policy's dead-letter routing key also applies to queues that have their dead-letter exchange from an argument or another policy. */
 static bool check_redirection(struct request *r, struct slice vhost, const json_t *policy, struct slice key,
                               struct refusal *why)
 {

@@ -64,6 +64,7 @@ static json_t *exchange_json(const struct topology *t, const struct exchange *x)
     json_put(o, "user_who_performed_action", creator_json(x));
     policy_of_exchange(t, x, &match);
     if (match.policy) json_put(o, "policy", json_slice(match.policy->name));
+    if (match.is_combined) json_put(o, "combined_policies", policy_combined_names(&match));
     return o;
 }
 

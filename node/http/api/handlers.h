@@ -14,7 +14,7 @@ request_handler api_consumers_list;
 request_handler api_exchanges_list, api_exchange_get, api_exchange_put, api_exchange_delete, api_exchange_publish,
     api_exchange_bindings_source, api_exchange_bindings_destination;
 request_handler api_queues_list, api_queue_get, api_queue_put, api_queue_delete, api_queue_purge, api_queue_bindings,
-    api_queue_messages_get, api_queue_actions, api_queues_of_user;
+    api_queue_messages_get, api_queue_actions, api_queue_arguments_put, api_queues_of_user;
 request_handler api_replica_add, api_replica_delete, api_replicas_grow, api_replicas_shrink, api_queue_status,
     api_queue_leader;
 request_handler api_bindings_list, api_bindings_between_list, api_binding_post, api_binding_get, api_binding_delete;

@@ -17,6 +17,7 @@
 #include "node/http/state/shards.h"
 #include "router/json.h"
 #include "router/link_owner.h"
+#include "router/policy.h"
 
 json_t *parameter_shown(struct request *r, struct item_name n)
 {
@@ -45,7 +46,7 @@ static void answer_one(struct request *r, struct item_name n, struct answer *a)
 
 json_t *policy_value(const json_t *body)
 {
-    static const char *const members[] = {"pattern", "definition", "priority", "apply-to"};
+    static const char *const members[] = {"pattern", "definition", "priority", "apply-to", POLICY_COMBINE_KEY};
     json_t *value = json_object();
     for (size_t i = 0; i < sizeof members / sizeof members[0]; i++)
         if (json_object_get(body, members[i])) json_object_set(value, members[i], json_object_get(body, members[i]));
@@ -56,6 +57,7 @@ json_t *policy_value(const json_t *body)
     else if (text && *text && !*rest) json_put(value, "priority", json_integer(number)); /* from a form */
     else json_put(value, "priority", json_with_whole_numbers(json_object_get(value, "priority")));
     if (!json_object_get(value, "apply-to")) json_put(value, "apply-to", json_string("all"));
+    if (json_is_false(json_object_get(value, POLICY_COMBINE_KEY))) json_object_del(value, POLICY_COMBINE_KEY);
     return value;
 }
 

@@ -10,6 +10,7 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/fair_keys.h"
 #include "node/http/state/operations.h"
+#include "node/http/state/setting_origins.h"
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/flows.h"
@@ -84,6 +85,7 @@ void api_queue_get(struct request *r, struct answer *a)
     if (json_object_get(found, FAIR_KEYS_MEMBER) &&
         !operation_check_permission(r, r->captures[0], AUTH_READ, RESOURCE_QUEUE, r->captures[1], &(struct refusal){0}))
         json_object_del(found, FAIR_KEYS_MEMBER);
+    setting_origins_put(r->http, r->captures[0], r->captures[1], found);
     if (request_flag(r, "holders")) holders_put(r, found);
     nested_lists_answer(r, found, lists, r->view.stats ? sizeof lists / sizeof *lists : 0, a);
     json_decref(found);
@@ -118,6 +120,17 @@ void api_queue_put(struct request *r, struct answer *a)
         if (operation_change_or_answer(r, r->captures[0], &change, a) && (before || bind_virtual(r, a)))
             answer_done(a, !before);
         json_decref(before);
+    }
+    buf_close(&arguments);
+}
+
+void api_queue_arguments_put(struct request *r, struct answer *a)
+{
+    static const char *const needed[] = {"arguments", NULL};
+    struct buf arguments = {0};
+    if (queue_answer(r, a) && body_requires(r, needed, a) && body_table(r, "arguments", &arguments, a)) {
+        struct change change = {.kind = CHANGE_QUEUE_ARGUMENTS, .queue = {.name = r->captures[1], .arguments = buf_slice(&arguments)}};
+        if (operation_change_or_answer(r, r->captures[0], &change, a)) answer_done(a, false);
     }
     buf_close(&arguments);
 }

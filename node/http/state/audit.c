@@ -79,7 +79,7 @@ static const struct item_events {
     [REGISTRY_VHOST_LIMIT] = {"vhost.limits.set", "vhost.limits.cleared", "name"},
     [REGISTRY_USER_LIMIT] = {"user.limits.set", "user.limits.cleared", "name", "limit"},
     [REGISTRY_POLICY] =
-        {"policy.set", "policy.cleared", "name", NULL, {"pattern", "apply-to", "priority", "definition"}},
+        {"policy.set", "policy.cleared", "name", NULL, {"pattern", "apply-to", "priority", "definition", "combine"}},
     [REGISTRY_OPERATOR_POLICY] = {"operator.policy.set",
                                   "operator.policy.cleared",
                                   "name",

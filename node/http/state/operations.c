@@ -85,7 +85,7 @@ bool operation_check_declare(struct request *r, struct slice vhost, struct chang
 {
     static const struct api_operation bind = {.start = check_binding};
     if (change->kind == CHANGE_BIND) return api_session_once(r, vhost, &bind, &change->binding, refusal);
-    if (change->kind == CHANGE_DECLARE_QUEUE)
+    if (change->kind == CHANGE_DECLARE_QUEUE || change->kind == CHANGE_QUEUE_ARGUMENTS)
         return operation_check_permission(r, vhost, AUTH_CONFIGURE, RESOURCE_QUEUE, change->queue.name, refusal);
     CHECK(change->kind == CHANGE_DECLARE_EXCHANGE);
     return operation_check_permission(r, vhost, AUTH_CONFIGURE, RESOURCE_EXCHANGE, change->exchange.name, refusal);
@@ -106,7 +106,7 @@ enum rule_result operation_check_frame(const struct principal *p, const char *wh
 
 static struct slice arguments_of(const struct change *change)
 {
-    if (change->kind == CHANGE_DECLARE_QUEUE) return change->queue.arguments;
+    if (change->kind == CHANGE_DECLARE_QUEUE || change->kind == CHANGE_QUEUE_ARGUMENTS) return change->queue.arguments;
     if (change->kind == CHANGE_DECLARE_EXCHANGE) return change->exchange.arguments;
     if (change->kind == CHANGE_CREATE_SUPER_STREAM) return change->super_stream.arguments;
     return change->kind == CHANGE_BIND ? change->binding.arguments : (struct slice){0};
@@ -120,6 +120,8 @@ enum rule_result operation_plan(struct principal *p, struct change *change, stru
     switch (change->kind) {
     case CHANGE_DECLARE_QUEUE:
         return declare_queue(p, &change->queue, plan, refusal);
+    case CHANGE_QUEUE_ARGUMENTS:
+        return declare_queue_arguments(p, &change->queue, plan, refusal);
     case CHANGE_DELETE_QUEUE:
         return declare_delete_queue(p, change->queue.name, change->delete_flags, plan, refusal);
     case CHANGE_DECLARE_EXCHANGE:
@@ -162,7 +164,7 @@ static enum rule_result end_change(struct api_client *c, void *arg, const struct
         change->kind == CHANGE_DECLARE_QUEUE || (change->kind == CHANGE_CREATE_SUPER_STREAM && change->step % 2);
     bool deletes_queue =
         change->kind == CHANGE_DELETE_QUEUE || (change->kind == CHANGE_DELETE_SUPER_STREAM && change->has_more_steps);
-    bool names_queue = change->kind == CHANGE_DECLARE_QUEUE || change->kind == CHANGE_DELETE_QUEUE;
+    bool names_queue = change->kind == CHANGE_DECLARE_QUEUE || change->kind == CHANGE_DELETE_QUEUE || change->kind == CHANGE_QUEUE_ARGUMENTS;
     struct slice name = names_queue ? change->queue.name : (struct slice){0};
     if (declare_read_reply(&c->principal, name, deletes_queue, reply, refusal) != RULE_DONE) return RULE_REFUSED;
     c->stats.queues_declared += declares_queue;

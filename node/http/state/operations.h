@@ -32,6 +32,7 @@ enum rule_result operation_check_frame(const struct principal *p, const char *wh
 
 enum change_kind {
     CHANGE_DECLARE_QUEUE,
+    CHANGE_QUEUE_ARGUMENTS, /* Replaces the arguments of an existing queue. */
     CHANGE_DELETE_QUEUE,
     CHANGE_DECLARE_EXCHANGE,
     CHANGE_DELETE_EXCHANGE,

@@ -69,6 +69,11 @@ struct queue_request {
 enum rule_result declare_queue(struct principal *p, const struct queue_request *request, struct declare_plan *plan,
                                struct refusal *refusal);
 
+/* Plans to replace the arguments of an existing queue with those of the request, whose flags are ignored (router/queue_update.h).
+ * The plan's action is DECLARE_NOTHING if they mean the same. */
+enum rule_result declare_queue_arguments(struct principal *p, const struct queue_request *request, struct declare_plan *plan,
+                                         struct refusal *refusal);
+
 /* Plans the hidden queue behind a consumer of direct reply-to. It needs no permission, and goes with its consumer. */
 void declare_reply_queue(const struct principal *p, struct declare_plan *plan);
 

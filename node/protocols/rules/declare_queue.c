@@ -1,4 +1,5 @@
 /* Queues: declare, find and delete. The checks come in RabbitMQ's order, which shows when two of them fail. */
+#include "base/field_table.h"
 #include "base/split.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/rules/arguments.h"
@@ -9,6 +10,7 @@
 #include "router/policy.h"
 #include "router/queue_arguments.h"
 #include "router/queue_defaults.h"
+#include "router/queue_update.h"
 #include "router/replicas.h"
 #include "router/vhost_defaults.h"
 
@@ -215,13 +217,28 @@ static enum rule_result plan_new(struct principal *p, const struct queue_request
     return declare_examine(p, c, &examined, refusal);
 }
 
+/* Returns the queue with the arguments that a declaration is compared with: the previous ones if it repeats those. */
+static struct queue_record as_declared(const struct principal *p, const struct queue_record *queue, struct slice given)
+{
+    struct queue_record previous = *queue;
+    struct buf aligned = {0};
+    if (!queue->previous_arguments.data) return *queue;
+    previous.arguments = queue->previous_arguments;
+    if (queue->is_log) arguments_align_stream(&aligned, given, previous.arguments);
+    bool repeats = queue_update_is_equivalent(access_topology(p), queue->is_log ? buf_slice(&aligned) : given, previous.arguments) &&
+                   arguments_check_in_force(p, &previous, given, &(struct refusal){0}) == RULE_DONE;
+    buf_close(&aligned);
+    return repeats ? previous : *queue;
+}
+
 static enum rule_result plan_existing(struct principal *p, struct declare_plan *plan, struct refusal *refusal)
 {
     struct topology_command *c = &plan->command;
     struct topology_result examined;
+    struct queue_record declared = as_declared(p, plan->queue, c->arguments);
     if (plan->queue->is_log) {
         struct buf aligned = {0};
-        arguments_align_stream(&aligned, c->arguments, plan->queue->arguments);
+        arguments_align_stream(&aligned, c->arguments, declared.arguments);
         buf_close(&plan->arguments);
         plan->arguments = aligned;
         c->arguments = buf_slice(&plan->arguments);
@@ -231,7 +248,7 @@ static enum rule_result plan_existing(struct principal *p, struct declare_plan *
         return RULE_DONE;
     if (declare_examine(p, c, &examined, refusal) != RULE_DONE) return RULE_REFUSED;
     /* A link or an import inside the node has no application that relies on its arguments, and must not stop. */
-    if (p->kind == PRINCIPAL_CLIENT && arguments_check_in_force(p, plan->queue, c->arguments, refusal) != RULE_DONE)
+    if (p->kind == PRINCIPAL_CLIENT && arguments_check_in_force(p, &declared, c->arguments, refusal) != RULE_DONE)
         return access_when_current(p, RULE_REFUSED);
     if (!examined.renewed) plan->action = DECLARE_COUNT;
     return RULE_DONE;
@@ -274,6 +291,43 @@ void declare_reply_queue(const struct principal *p, struct declare_plan *plan)
                                               .connection = p->connection}};
     plan->command.name = declare_generate_name(p, "amq.rabbitmq.reply-to.", plan->name);
     declare_place_queue(p, &plan->command);
+}
+
+/* --- Changing arguments --- */
+
+/* The new arguments are checked like those of a new queue. */
+static enum rule_result check_new_arguments(struct principal *p, const struct declare_plan *plan, struct refusal *refusal)
+{
+    const struct topology_command *c = &plan->command;
+    struct topology_result examined = {0};
+    if (is_locked(p, plan->queue)) return refuse_locked(p, c->name, refusal);
+    enum rule_result result = declare_check_forwarding(p, RESOURCE_QUEUE, c->name, c->arguments, "x-dead-letter-exchange", refusal);
+    if (result == RULE_DONE) result = arguments_check_queue(p, c->name, c->arguments, refusal);
+    if (result == RULE_DONE && plan->queue->is_log) result = arguments_check_stream_sizes(c->arguments, refusal);
+    if (result == RULE_DONE) result = object_admit_arguments(p, plan->queue, c->arguments, refusal);
+    if (result != RULE_DONE) return result;
+    /* Even an outdated copy must refuse, because a node of an older version could not apply the command. */
+    if (queue_update_check(plan->queue, c->arguments, &examined)) topology_examine(access_topology(p), c, &examined);
+    return examined.reply_code ? access_when_current(p, rule_refuse_text(refusal, examined.reply_code, slice_str(examined.text)))
+                               : RULE_DONE;
+}
+
+enum rule_result declare_queue_arguments(struct principal *p, const struct queue_request *request, struct declare_plan *plan,
+                                         struct refusal *refusal)
+{
+    struct topology_command *c = &plan->command;
+    if (declare_plan_init(p, TOPOLOGY_QUEUE_ARGUMENTS, request->name, plan, refusal) != RULE_DONE) return RULE_REFUSED;
+    if (look_up(p, request->name)) c->name = request->name; /* The name of a stream can contain line breaks. */
+    enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, c->name, refusal);
+    if (result != RULE_DONE) return result;
+    plan->queue = look_up(p, c->name);
+    if (!plan->queue) return declare_refuse_missing(p, RESOURCE_QUEUE, c->name, refusal);
+    queue_update_complete(plan->queue, request->arguments, &plan->arguments);
+    c->queue_id = plan->queue->id;
+    c->arguments = buf_slice(&plan->arguments);
+    if (!table_means_same(c->arguments, plan->queue->arguments)) return check_new_arguments(p, plan, refusal);
+    plan->action = DECLARE_NOTHING;
+    return access_when_current(p, RULE_DONE);
 }
 
 /* --- Deleting --- */

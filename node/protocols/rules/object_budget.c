@@ -279,6 +279,16 @@ enum rule_result object_admit_declaration(struct principal *p, const struct topo
     return admit_definition(p, is_queue ? OBJECT_QUEUE : OBJECT_EXCHANGE, declare->source, object, refusal);
 }
 
+enum rule_result object_admit_arguments(struct principal *p, const struct queue_record *queue, struct slice arguments,
+                                        struct refusal *refusal)
+{
+    if (is_exempt(p) || arguments.size <= queue->previous_arguments.size) return RULE_DONE;
+    struct slice creator = creator_of_queue(queue);
+    uint64_t user_bytes = object_definition_bytes(p->account->budget->totals, footprint_of_user(access_topology(p), creator));
+    struct demand demand = {OBJECT_QUEUE, creator, user_bytes, p->account->declared_bytes};
+    return fits(p, &demand) ? RULE_DONE : refuse(p, &demand, refusal);
+}
+
 static struct slice creator_of_destination(const struct principal *p, const struct binding *b)
 {
     if (b->to_exchange) {

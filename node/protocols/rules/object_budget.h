@@ -79,6 +79,9 @@ enum rule_result object_admit(const struct principal *p, enum object_kind kind, 
 /* The same for a queue or an exchange that does not exist yet. May wait for the topology before it refuses. */
 enum rule_result object_admit_declaration(struct principal *p, const struct topology_command *declare,
                                           struct refusal *refusal);
+/* The same for new arguments of a queue. They are admitted in a vhost that is full, because they may set a limit. */
+enum rule_result object_admit_arguments(struct principal *p, const struct queue_record *queue, struct slice arguments,
+                                        struct refusal *refusal);
 /* The same for a binding in the principal's vhost. One that exists is always admitted. */
 enum rule_result object_admit_binding(struct principal *p, const struct binding *binding, struct refusal *refusal);
 /* Returns whether the principal's vhost is blocked for its memory, and nothing is free. Its clients may then add nothing that

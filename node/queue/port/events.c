@@ -273,6 +273,12 @@ void events_expect_change(struct question *q, const struct topology_command *com
         if (!topology_is_reply_queue(command->name)) q->event = declare_event(q->broker, c, command);
         q->event_needs = EVENT_NEEDS_CREATED;
         break;
+    case TOPOLOGY_QUEUE_ARGUMENTS:
+        q->event = create_about(q->broker, c, "queue.arguments.changed", command->vhost, true);
+        q->event_needs = EVENT_NEEDS_SUCCESS;
+        if (q->event) audit_event_put(q->event, "name", command->name);
+        if (q->event) put_table(q->event, "arguments", command->arguments);
+        break;
     case TOPOLOGY_QUEUE_DELETE:
     case TOPOLOGY_EXCHANGE_DELETE:
         expect_delete(q, c, command);

@@ -65,7 +65,7 @@ static void find_exchanges(struct finder *f)
         if (!f->exchange->name.size || f->exchange->internal) continue;
         if (!policy_index_vhost_has(f->topology, f->exchange->vhost, POLICY_FEDERATES)) continue;
         policy_of_exchange(f->topology, f->exchange, &m);
-        if (m.definition) upstream_find(f->topology, f->exchange->vhost, m.definition, on_upstream, f);
+        if (policy_federation(&m)) upstream_find(f->topology, f->exchange->vhost, policy_federation(&m), on_upstream, f);
     }
 }
 
@@ -75,7 +75,7 @@ static void find_queues(struct finder *f)
     for (uint64_t cursor = 0; (f->queue = topology_next_queue(f->topology, &cursor));) {
         if (f->queue->exclusive || !policy_index_vhost_has(f->topology, f->queue->vhost, POLICY_FEDERATES)) continue;
         policy_of_queue(f->topology, f->queue, &m);
-        if (m.definition) upstream_find(f->topology, f->queue->vhost, m.definition, on_upstream, f);
+        if (policy_federation(&m)) upstream_find(f->topology, f->queue->vhost, policy_federation(&m), on_upstream, f);
     }
 }
 
