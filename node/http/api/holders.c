@@ -3,6 +3,7 @@
 #include "node/http/api/holders.h"
 
 #include "base/mem.h"
+#include "base/u64.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/selection.h"
@@ -29,7 +30,8 @@ static json_t *holder_json(const struct holder *holder, uint64_t now_ms)
     json_put(o, "node", json_null());
     json_put(o, "prefetch_count", json_number(holder->prefetch));
     json_put(o, "messages_unacknowledged", json_number(holder->messages));
-    json_put(o, "oldest_unacknowledged_ms", json_number(now_ms > holder->oldest_ms ? now_ms - holder->oldest_ms : 0));
+    json_put(o, "oldest_unacknowledged_ms", json_number(u64_minus(now_ms, holder->oldest_ms)));
+    json_put(o, "last_settled_ms", holder->settled_ms ? json_number(u64_minus(now_ms, holder->settled_ms)) : json_null());
     json_put(o, "port_id", json_number(holder->port)); /* add_channel() removes these two. */
     json_put(o, "consumer_id", json_number(holder->consumer));
     return o;

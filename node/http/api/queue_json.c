@@ -135,6 +135,14 @@ static void put_consumption(json_t *o, const struct queue_facts *q)
     json_put(o, "single_active_consumer_tag", q->single_active_tag ? json_incref(q->single_active_tag) : json_null());
 }
 
+static void put_ages(json_t *o, const struct queue_ages *ages)
+{
+    json_put(o, "oldest_ready_age_seconds", age_json(ages->ready_ms));
+    json_put(o, "oldest_unacknowledged_age_seconds", age_json(ages->unacked_ms));
+    json_put(o, "delivery_wait_seconds", age_json(ages->wait_ms));
+    json_put(o, "highest_delivery_count", json_number(ages->highest_delivery_count));
+}
+
 /* Committed is what a majority has on disk: all that is in the log. */
 static void put_log(json_t *o, const struct queue_facts *q)
 {
@@ -206,6 +214,7 @@ json_t *queue_json(struct http *h, const struct view *v, const struct members *m
         put_stats(o, h, v, q);
     if (listing_uses(listing, "memory,_ram,paged_out")) put_memory(o, &q->stat);
     if (listing_uses(listing, "consumer_")) put_consumption(o, q);
+    if (!q->is_log && listing_uses(listing, "_seconds,highest_delivery_count")) put_ages(o, &q->ages);
     if (q->fair_keys) json_object_set(o, FAIR_KEYS_MEMBER, q->fair_keys);
     if (slice_is(type, "classic") && listing_uses(listing, "backing_queue,storage_version")) put_backing_queue(o, q);
     if (q->is_log) put_log(o, q);

@@ -192,7 +192,7 @@ static void look(struct shard *s, void *arg)
         const struct queue_record *q;
         r->more = queue_machine_next(m, &r->cursor, &row->stat);
         if (!r->more || !(q = topology_queue_by_id(broker_topology(b), row->stat.id))) continue;
-        row->timestamp = r->figure->special == SPECIAL_TIMESTAMP ? queue_head_timestamp(m, q->id) : 0;
+        row->timestamp = r->figure->special == SPECIAL_TIMESTAMP ? queue_machine_head_timestamp(m, q->id) : 0;
         row->is_log = q->is_log;
         row->stat.consumers += kafka_consumers_of_stream(b, q->id);
         row->vhost = r->texts.size;

@@ -4,7 +4,6 @@
 
 #include "base/mem.h"
 #include "node/formats/json/json_amqp.h"
-#include "node/formats/message/properties.h"
 #include "node/http/request/interruption.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/fair_keys.h"
@@ -62,13 +61,15 @@ static void learn_policies(struct queue_facts *q, const struct topology *t, cons
     q->operator_policy = name_of(match.operator_policy);
 }
 
-uint64_t queue_head_timestamp(const struct queue_machine *m, uint64_t queue)
+struct queue_ages queue_ages_now(struct shard *s, uint32_t group, uint64_t queue)
 {
-    struct part head = queue_machine_head(m, queue);
-    struct content content;
-    struct amqp_properties properties;
-    if (!head.blob || !content_decode(part_slice(head), &content)) return 0;
-    return amqp_properties_decode(content.properties, &properties) ? 0 : properties.timestamp;
+    struct broker *b = shard_broker(s);
+    return queue_machine_ages(broker_queues(b, group), queue, group_machine_ms_at(broker_group(b, group), shard_now_ms(s)));
+}
+
+json_t *age_json(uint64_t ms)
+{
+    return ms == AGE_UNKNOWN ? json_null() : json_real((double)ms / 1000);
 }
 
 static void learn_consumers(struct queue_facts *q, const struct queue_machine *m)
@@ -93,7 +94,7 @@ static void learn_messages(struct queue_facts *q, const struct queue_machine *m)
     if (q->is_log) queue_machine_log_ends(m, q->id, &q->ends);
     if (q->is_log) q->offset_gaps = log_gaps_json(m, q->id);
     if (q->is_log) q->unreadable = log_unreadable_json(m, q->id);
-    q->head_timestamp = queue_head_timestamp(m, q->id);
+    q->head_timestamp = queue_machine_head_timestamp(m, q->id);
     q->fair_keys = fair_keys_json(m, q->id);
     unsigned count = queue_machine_priorities(m, q->id, ready);
     if (count <= 1) return;
@@ -146,6 +147,7 @@ static void add(struct queue_list *l, struct shard *s, const struct queue_record
     q->here = m != NULL;
     if (m) learn_messages(q, m);
     if (m) learn_consumers(q, m);
+    q->ages = m ? queue_ages_now(s, q->group, q->id) : (struct queue_ages){AGE_UNKNOWN, AGE_UNKNOWN, AGE_UNKNOWN};
     q->stat.consumers += kafka_consumers_of_stream(shard_broker(s), q->id);
     q->vhost_at = l->texts.size;
     buf_put_slice(&l->texts, record->vhost);

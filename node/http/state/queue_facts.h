@@ -5,6 +5,7 @@
 #define WARREN_NODE_HTTP_STATE_QUEUE_FACTS_H
 
 #include "node/http/request/listing.h"
+#include "node/queue/machine/ages.h"
 #include "node/queue/port/quota.h"
 
 struct queue_facts {
@@ -15,6 +16,7 @@ struct queue_facts {
     uint8_t paused; /* enum queue_pause */
     bool here;      /* the group has a replica on this node: `stat` is known */
     struct queue_stat stat;
+    struct queue_ages ages;
     bool has_ledger; /* `stat.ledger` is the same on all replicas: from feature level 5 on */
     bool is_log;
     bool is_compacted;          /* It is known only here. */
@@ -23,7 +25,7 @@ struct queue_facts {
     struct queue_log_ends ends; /* of a log, if it is here */
     json_t *offset_gaps;        /* owned; NULL if it has none */
     json_t *unreadable;         /* likewise; from log_unreadable_json() */
-    uint64_t head_timestamp;    /* of the oldest message that is ready; 0: it has none, or is in segments only */
+    uint64_t head_timestamp;    /* queue_machine_head_timestamp() */
     uint64_t *priorities;       /* ready messages of each, owned; NULL: it has no priorities */
     unsigned priority_count;
     uint64_t owner;                                     /* exclusive: whose connection */
@@ -60,8 +62,11 @@ struct slice queue_vhost(const struct queue_list *l, const struct queue_facts *q
 struct slice queue_name(const struct queue_list *l, const struct queue_facts *q);
 struct slice queue_arguments_of(const struct queue_list *l, const struct queue_facts *q);
 
-/* Of the oldest message that is ready; 0: it has none, or is in segments only. Thread: the shard's. */
-uint64_t queue_head_timestamp(const struct queue_machine *m, uint64_t queue);
+struct shard;
+/* Returns the ages of a queue's messages at this moment. Call it on the shard that has the group's replica. */
+struct queue_ages queue_ages_now(struct shard *s, uint32_t group, uint64_t queue);
+/* Returns a new number of seconds, or null for AGE_UNKNOWN. */
+json_t *age_json(uint64_t ms);
 
 /* Returns a new object that describes the quota of a vhost. */
 json_t *quota_json(const struct quota_usage *quota);

@@ -136,6 +136,7 @@ struct queue_counts {
     uint64_t delivered, delivered_no_ack; /* `delivered` includes what consumers without acks and gets took */
     uint64_t got, got_no_ack, get_empty;  /* `got` includes those without acks */
     uint64_t read, written;               /* contents that deliveries read from segments, checkpoints wrote there */
+    uint64_t first_deliveries, waited_ms; /* of messages whose age is known (ages.h), and the sum of their ages then */
 };
 struct queue_stat { /* nothing but uint64_t: they are added up as arrays */
     uint64_t id;
@@ -154,9 +155,6 @@ struct queue_stat { /* nothing but uint64_t: they are added up as arrays */
 bool queue_machine_stat(const struct queue_machine *m, uint64_t queue, struct queue_stat *stat);
 /* What it was configured with; NULL: no such queue. Borrowed until the next apply. */
 const struct queue_settings *queue_machine_settings(const struct queue_machine *m, uint64_t queue);
-/* The content of the oldest message that is ready, if it is in memory; else .blob NULL. Borrowed until the next
- * apply. */
-struct part queue_machine_head(const struct queue_machine *m, uint64_t queue);
 /* Since it was made: messages that came to queues with consumers, and deliveries. A message counts once more for each
  * 2 KiB of its size. */
 void queue_machine_traffic(const struct queue_machine *m, uint64_t *awaited, uint64_t *deliveries);

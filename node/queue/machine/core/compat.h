@@ -150,6 +150,8 @@ enum machine_change {
     SINCE_KEPT_ANNOTATIONS = MACHINE_VERSION_1_3,
     /* A stream refuses new offset names and publisher references at their bound, instead of forgetting old ones. */
     SINCE_KEPT_NAMES = MACHINE_VERSION_1_3,
+    /* Manifests and handovers say when queued messages arrived. */
+    SINCE_ARRIVAL_TIMES = MACHINE_VERSION_1_3,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

@@ -59,6 +59,7 @@ enum block_id {
     BLOCK_STREAM_TRANSACTIONS,
     BLOCK_HANDOVERS,
     BLOCK_AWAITED,
+    BLOCK_AGES,
     BLOCK_COUNT
 };
 
@@ -97,6 +98,7 @@ enum section {
     SECTION_STREAM_TRANSACTIONS = 101,
     SECTION_HANDOVERS = 110,
     SECTION_AWAITED = 130,
+    SECTION_AGES = 131,
 };
 
 struct state_block {

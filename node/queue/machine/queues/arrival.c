@@ -2,6 +2,7 @@
  * numbers, and its times are converted to this group's clock. Any value that does not fit the others fails the reader. */
 #include "node/queue/machine/annotations.h"
 #include "node/queue/machine/core/largest.h"
+#include "node/queue/machine/queues/ages.h"
 #include "node/queue/machine/queues/fair_lanes.h"
 #include "node/queue/machine/queues/handover.h"
 #include "node/queue/machine/queues/selection.h"
@@ -77,6 +78,7 @@ static void read_message(struct arrival *a, uint8_t level, uint64_t number)
     struct slot *slot = append(a, level, content, &parsed);
     slot->redelivered = flags & DEPARTED_IS_REDELIVERED;
     slot->delivery_count = delivery_count;
+    ages_note_delivery_count(q->levels[level], number, delivery_count);
     level_page(q->levels[level], number)->touched |= slot->redelivered || delivery_count;
     level_set_expiry(q->levels[level], number, slot, expires_ms);
     q->expiring += expires_ms != 0;
@@ -202,6 +204,7 @@ static void read_state(struct arrival *a)
     inbox_decode(&a->q->parts.inbox, &a->r);
     read_keys(a);
     read_clients(a);
+    if (reader_left(&a->r)) ages_decode_queue(a->q, &a->r, a->shift_ms);
 }
 
 /* The queue is suspended until the leader has compared its settings with the current policies. Its bucket of delivery

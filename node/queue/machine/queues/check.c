@@ -113,9 +113,11 @@ static bool check_queue(struct queue *q, struct err *err)
     struct tally t = {0};
     for (unsigned i = 0; i < q->level_count; i++) {
         const struct level *l = q->levels[i];
-        uint64_t before = t.ready;
+        uint64_t before = t.ready, taken_before = t.unacked + t.delayed;
         for (uint64_t n = l ? l->first_page : 0; l && n < l->first_page + l->page_count; n++)
             if (!check_page(level_page(l, n * PAGE_SLOTS), &t, err)) return false;
+        if (l && t.unacked + t.delayed - taken_before != l->taken)
+            return err_set(err, ERR_INVALID, "a priority miscounts its unacknowledged messages"), false;
         if (l && t.ready - before != l->ready)
             return err_set(err, ERR_INVALID, "a priority counts %llu ready messages, but has %llu",
                            (unsigned long long)l->ready, (unsigned long long)(t.ready - before)),

@@ -1,4 +1,5 @@
 /* Who gets the next message: prefetch, priorities, single active consumer, the port's window. */
+#include "node/queue/machine/queues/ages.h"
 #include "node/queue/machine/queues/annotation_limit.h"
 #include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/pacing.h"
@@ -144,6 +145,7 @@ uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine
                                   .live = true};
     if (q->settings.rules) priority_note_delivery(q, slot);
     level_set_unacked(q->levels[level], number, slot);
+    if (!slot->redelivered) ages_note_first_delivery(m, q, q->levels[level], number);
     window_add(port, dseq, slot->content.size);
     port->unacked++;
     m->queueing->unacked++;

@@ -1,5 +1,6 @@
 /* The source's side of a handover: whether a queue can depart, how it is frozen, and the state that the target gets
  * (docs/internals/formats/handover.md). arrival.c reads that state. */
+#include "node/queue/machine/queues/ages.h"
 #include "node/queue/machine/queues/handover.h"
 #include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/owed.h"
@@ -247,6 +248,7 @@ bool queue_machine_encode_departure(struct queue_machine *m, uint64_t queue, uin
     buf_put_u8(b, q->dedup != NULL);
     if (q->dedup) dedup_encode(q->dedup, b, NULL);
     buf_put_slice(b, buf_slice(&handover_find(m, queue)->clients));
+    if (ages_exist(m)) ages_encode_queue(q, b);
     map_u64_close(&e.retries);
     return e.is_complete;
 }

@@ -5,6 +5,7 @@
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/port_id.h"
+#include "node/queue/machine/queues/ages.h"
 #include "node/queue/machine/queues/annotation_limit.h"
 #include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/lookahead.h"
@@ -178,6 +179,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     struct level *l = queue_level(q, level_of(q, c));
     if (q->settings.rules) priority_note_arrival(q, level_of(q, c));
     struct slot *slot = level_append(l, &number);
+    ages_note_arrival(m, l, number);
     slot->content = *content;
     slot->is_shared = m->fans_out;
     if (content->where.segment) { /* A checkpoint has stored it while its transaction was held. */

@@ -46,17 +46,6 @@ const struct queue_settings *queue_machine_settings(const struct queue_machine *
     return q ? &q->settings : NULL;
 }
 
-struct part queue_machine_head(const struct queue_machine *m, uint64_t id)
-{
-    const struct queue *q = map_u64_get(&m->queues, id);
-    for (int i = q && q->ready ? (int)q->level_count - 1 : -1; i >= 0; i--) {
-        if (!q->levels[i] || !q->levels[i]->ready) continue;
-        const struct slot *s = level_peek(q->levels[i]);
-        return s ? stored_part(&s->content) : (struct part){0};
-    }
-    return (struct part){0};
-}
-
 unsigned queue_machine_priorities(const struct queue_machine *m, uint64_t id, uint64_t ready[QUEUE_PRIORITIES_MAX])
 {
     const struct queue *q = map_u64_get(&m->queues, id);

@@ -224,19 +224,6 @@ uint32_t level_tag(const struct level *l, uint64_t number)
     return p && p->tags ? p->tags[number % PAGE_SLOTS] : 0;
 }
 
-const struct slot *level_peek(const struct level *l)
-{
-    uint64_t number = l->front < l->first_page * PAGE_SLOTS ? l->first_page * PAGE_SLOTS : l->front;
-    while (l->ready && number < l->next) {
-        struct page *p = page_of(l, number);
-        if (p && p->paged_out) return NULL;
-        if (p && p->ready && page_slot_state(p, number) == SLOT_READY)
-            return p->blocks ? page_block_peek(p, number % PAGE_SLOTS) : slot_in(p, number);
-        number = p && p->ready ? number + 1 : (number / PAGE_SLOTS + 1) * PAGE_SLOTS;
-    }
-    return NULL;
-}
-
 void level_set_unacked(struct level *l, uint64_t number, struct slot *slot)
 {
     struct page *p = page_of(l, number);
@@ -246,6 +233,8 @@ void level_set_unacked(struct level *l, uint64_t number, struct slot *slot)
     p->touched = true;
     p->ready--;
     l->ready--;
+    l->taken++;
+    if (number < l->taken_head.number) l->taken_head.number = number;
     l->passed -= number < l->scanned;
 }
 
@@ -264,6 +253,8 @@ void level_set_ready(struct level *l, uint64_t number, struct slot *slot)
     l->memory_ready += slot->content.blob != NULL;
     p->ready++;
     l->ready++;
+    l->taken--;
+    if (number < l->ready_head.number) l->ready_head.number = number;
     l->passed += number < l->scanned;
     if (number < l->front || l->ready == 1) l->front = number;
     if (slot->expires_ms && slot->expires_ms < p->earliest_ms) level_expiry_move(l, p, slot->expires_ms);
@@ -279,6 +270,8 @@ struct stored level_take(struct level *l, uint64_t number, struct slot *slot)
         p->ready--;
         l->ready--;
         l->passed -= number < l->scanned;
+    } else {
+        l->taken--;
     }
     p->touched = true;
     slot->state = SLOT_GONE;
@@ -371,6 +364,7 @@ void level_close(struct level *l, struct store *store)
     }
     mem_free(l->pages);
     mem_free(l->expiry);
+    timeline_clear(&l->timeline);
     level_init(l);
 }
 

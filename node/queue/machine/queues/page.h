@@ -15,6 +15,7 @@
 #include "base/buf.h"
 #include "base/reader.h"
 #include "node/queue/machine/core/stored.h"
+#include "node/queue/machine/queues/timeline.h"
 
 enum {
     PAGE_SLOTS = 1024,
@@ -77,6 +78,13 @@ struct page {
     struct page_span *span;        /* page_span.h; NULL if it is in none */
 };
 
+/* Where ages.c looks for the oldest message of a kind. It is local to the replica. */
+struct level_head {
+    uint64_t number;    /* No such message has a lower one. */
+    uint64_t stamped;   /* 1 above the number of the message ... */
+    uint64_t timestamp; /* ... that has this property */
+};
+
 /* A level: numbers first_page * PAGE_SLOTS .. next - 1 */
 struct level {
     struct page **pages; /* ring; NULL: nothing of it is live any more */
@@ -85,6 +93,10 @@ struct level {
     uint64_t next;       /* number of the next message */
     uint64_t front;      /* no ready message has a lower number */
     uint64_t ready;
+    uint64_t taken; /* messages that are unacknowledged or delayed */
+    struct timeline timeline;
+    struct level_head ready_head, taken_head;
+    uint64_t most_failed, most_failures; /* the number and the delivery count of that message (ages.h) */
     uint64_t upgrade_next;      /* `next` when the group reached feature level 6 */
     uint64_t fork_next;         /* `next` at the last fork (promotion.h) */
     uint64_t outage_next;       /* `next` at an outage whose length is not confirmed yet, or 0 */
@@ -111,8 +123,6 @@ bool level_full(const struct level *l);
 /* The slot has a content in memory from here on, or has it no more (its blob is still there). */
 void level_memory_add(struct level *l, const struct slot *slot);
 void level_memory_drop(struct level *l, const struct slot *slot);
-/* The ready message with the lowest number, if its slot is in memory; changes nothing. NULL: none, out or packed. */
-const struct slot *level_peek(const struct level *l);
 /* The ready message with the lowest number; false: none. */
 bool level_front(struct level *l, struct store *store, uint64_t *number, struct slot **slot);
 /* The same from *number on, which moves to it, or to where it looked. */

@@ -230,13 +230,6 @@ struct slot *page_block_slot(struct page *p, unsigned offset)
     return plain_slot(block, offset % BLOCK_SLOTS);
 }
 
-const struct slot *page_block_peek(const struct page *p, unsigned offset)
-{
-    if (!is_live(p, offset)) return NULL;
-    const struct slot_block *block = p->blocks[offset / BLOCK_SLOTS];
-    return offset % BLOCK_SLOTS >= block->first_plain ? plain_slot(block, offset % BLOCK_SLOTS) : NULL;
-}
-
 struct slot *page_block_append(struct page *p, unsigned offset)
 {
     unsigned index = offset / BLOCK_SLOTS;

@@ -23,8 +23,6 @@ void page_unpack(struct page *p);
 
 /* Unpacks the block, and returns the slot, or NULL if it is gone. */
 struct slot *page_block_slot(struct page *p, unsigned offset);
-/* Returns the slot if it is not packed, or else NULL. */
-const struct slot *page_block_peek(const struct page *p, unsigned offset);
 /* Returns the slot for a new message behind the last one. It is valid until the next call for this page. */
 struct slot *page_block_append(struct page *p, unsigned offset);
 /* Notes that the slot is gone. A block is freed with its last message. */

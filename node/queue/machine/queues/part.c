@@ -1,4 +1,5 @@
 /* The queues part, as the core sees it. */
+#include "node/queue/machine/queues/ages.h"
 #include "node/queue/machine/queues/handover.h"
 #include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/notices.h"
@@ -181,6 +182,7 @@ const struct machine_part queues_part = {
     .blocks[BLOCK_SELECTORS] = {SECTION_SELECTORS, selections_exist, NULL, selections_restore, selections_encode},
     .blocks[BLOCK_ANNOTATIONS] = {SECTION_ANNOTATIONS, annotations_exist, NULL, annotations_restore,
                                   annotations_encode},
+    .blocks[BLOCK_AGES] = {SECTION_AGES, ages_exist, ages_encode, ages_restore, ages_digest},
     .blocks[BLOCK_HANDOVERS] = {SECTION_HANDOVERS, handovers_exist, NULL, handovers_restore, handovers_encode},
     .blocks[BLOCK_TRANSACTIONS] = {SECTION_TRANSACTIONS, transactions_exist, transactions_encode, transactions_restore,
                                    transactions_digest},

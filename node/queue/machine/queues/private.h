@@ -32,6 +32,7 @@ struct consumer {
     uint32_t prepared;   /* Of those, so many no longer count against `prefetch` (transaction.h). */
     uint64_t timeout_ms; /* of an ack, if no queue's setting goes before it; 0: none */
     uint64_t oldest_ms;  /* nothing it holds went out before */
+    uint64_t settled_ms; /* See holders.h; not part of the state. */
     struct slice tag;    /* owned */
     struct credit credit;
     struct group_owner groups;
@@ -69,6 +70,8 @@ struct queue {
     struct priority_turns turns;
     uint64_t ready, unacked, ready_bytes, unacked_bytes;
     struct queue_counts counts;
+    uint64_t last_wait_ms;                    /* ages.h */
+    struct timeline stream_timeline;          /* by offset */
     uint64_t free_ms, blocked_ms, counted_ms; /* capacity.c */
     struct list consumers;
     uint32_t consumer_count;

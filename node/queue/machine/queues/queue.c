@@ -110,6 +110,7 @@ void queue_drop_as(struct queue_machine *m, struct queue *q, enum removal_reason
         mem_free(q->levels[i]);
     }
     mem_free(q->levels);
+    timeline_clear(&q->stream_timeline);
     map_u64_remove(&m->lookaheads, q->id);
     groups_close(q);
     fair_close(q);

@@ -46,6 +46,8 @@ struct dedup *queue_dedup_of(const struct queue *q);
 struct dedup *queue_open_dedup(const struct queue_machine *m, struct queue *q);
 /* Counts messages that were appended to its stream, for the metrics. */
 void queue_count_enqueued(struct queue *q, uint64_t count);
+/* Notes the time at which its stream has got the messages from `offset` on (../ages.h). */
+void queue_note_append(const struct queue_machine *m, struct queue *q, uint64_t offset);
 /* Call it whenever one of the queue's deadlines may have moved earlier. */
 void queue_update_timer(struct queue_machine *m, struct queue *q);
 /* Call it when the queue may be able to dead-letter more messages. Continues the removals that have waited for that. */

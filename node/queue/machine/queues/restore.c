@@ -1,5 +1,6 @@
 /* Reads ports and queues from a manifest. Any value that does not fit the others fails the reader. */
 #include "node/queue/machine/core/relocation.h"
+#include "node/queue/machine/queues/ages.h"
 #include "node/queue/machine/queues/checkpoint_codec.h"
 #include "node/queue/machine/queues/notices.h"
 #include "node/queue/machine/queues/packing.h"
@@ -115,6 +116,7 @@ static void restore_counts(struct queue *q, struct level *l, struct page *p, con
     p->live++;
     p->ready += ready;
     l->ready += ready;
+    l->taken += !ready;
     p->expiring += s->expires_ms != 0;
     q->expiring += s->expires_ms != 0;
     if (s->state == SLOT_DELAYED) {
@@ -149,6 +151,7 @@ static void restore_slots(struct queue_machine *m, struct reader *r, struct queu
         if (message.key) level_set_key(l, p->number * PAGE_SLOTS + message.offset, message.key);
         if (message.tag) level_set_tag(l, p->number * PAGE_SLOTS + message.offset, message.tag);
         restore_counts(q, l, p, s);
+        if (s->delivery_count) ages_note_delivery_count(l, p->number * PAGE_SLOTS + message.offset, s->delivery_count);
     }
 }
 

@@ -1,6 +1,7 @@
 /* Acks, rejects, requeues: by ranges of a port's delivery numbers. */
 #include "base/circular.h"
 #include "node/queue/machine/annotations.h"
+#include "node/queue/machine/queues/ages.h"
 #include "node/queue/machine/queues/packing.h"
 #include "node/queue/machine/queues/parking.h"
 #include "node/queue/machine/queues/private.h"
@@ -67,6 +68,7 @@ static void requeue(struct queue_machine *m, struct queue *q, const struct unack
     slot->redelivered = true;
     bool only_failures = q->settings.rules & RULE_ONLY_FAILURES_COUNT;
     slot->delivery_count += only_failures ? outcome == SETTLE_FAIL : outcome != SETTLE_RELEASE;
+    ages_note_delivery_count(q->levels[item->level], item->number, slot->delivery_count);
     bool limited = q->settings.delivery_limit >= 0 && !q->suspended;
     bool too_often = limited && slot->delivery_count > (uint64_t)q->settings.delivery_limit;
     uint64_t delay_ms = too_often ? 0 : delay_of(m, q, item, slot, outcome == SETTLE_FAIL);
@@ -106,7 +108,10 @@ static void settle_item(struct queue_machine *m, struct machine_port *port, cons
     m->queueing->unacked--;
     port->held -= item->consumer != 0;
     struct consumer *c = item->consumer ? consumer_find(port, item->consumer) : NULL;
-    if (c && c->queue->id == item->queue) c->unacked--;
+    if (c && c->queue->id == item->queue) {
+        c->unacked--;
+        c->settled_ms = m->now_ms;
+    }
     struct level *l = q && item->level < q->level_count ? q->levels[item->level] : NULL;
     if (l) packing_note_settlement(m, l, item->number);
     struct slot *slot = l ? level_slot(l, item->number, m->store) : NULL;

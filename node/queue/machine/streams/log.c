@@ -231,8 +231,10 @@ struct stretch {
     bool packed;
 };
 
-static void count(struct queue_stream *l, uint32_t messages, uint64_t size)
+static void count(const struct queue_machine *m, struct queue *q, uint32_t messages, uint64_t size)
 {
+    struct queue_stream *l = stream_of(q);
+    if (messages) queue_note_append(m, q, l->segments.next);
     l->segments.newest = l->segments.next;
     l->segments.next += messages;
     l->segments.bytes += size;
@@ -258,7 +260,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_a
                             .filter = {c->filter[0], c->filter[1]}};
     uint32_t offset = (uint32_t)(s->bytes.data - chunk.blob->data);
     run_append(r->run, &line, (struct part){chunk.blob, offset, (uint32_t)size});
-    count(l, s->messages, size);
+    count(m, q, s->messages, size);
     queue_count_enqueued(q, s->messages);
     ledger_accept(m, q, s->messages);
     if (m->arrival_watcher) arrivals_report(m, queue_id_of(q), (struct part){chunk.blob, offset, (uint32_t)size}, &line);
@@ -318,7 +320,7 @@ uint64_t log_put_kafka(struct queue_machine *m, struct queue *q, const struct co
     run_append_with_head(r->run, &line, slice_of(head, sizeof head),
                          (struct part){chunk.blob, rest, size - (uint32_t)sizeof head});
     uint64_t newest = l->segments.newest;
-    count(l, header.span, size);
+    count(m, q, header.span, size);
     if (transactional_producer) {
         stream_transaction_add(l, transactional_producer, line.first, header.records);
         l->segments.newest = newest; /* Stream clients wait for the newest batch, so only a commit makes it this one. */
@@ -451,7 +453,7 @@ void queue_stream_keep_for_replay(struct queue_machine *m, struct queue *q, cons
                             .entries = 1,
                             .flags = RUN_CONTENTS};
     run_append_message(r->run, &line, stored_part(content));
-    count(l, 1, size);
+    count(m, q, 1, size);
     ledger_accept_kept(m);
     queue_stream_apply_retention(m, q);
 }

@@ -51,22 +51,6 @@ static void contents_leave_memory_with_a_checkpoint(void **state)
     assert_int_equal(stat_of(b, 1).memory_ready, 1);
 }
 
-static void the_oldest_ready_content_is_shown(void **state)
-{
-    struct bench *b = *state;
-    declare(b, 1);
-    assert_null(queue_machine_head(b->queues, 1).blob);
-    publish(b, 1, "a");
-    publish(b, 1, "b");
-    get(b, 1, 1);
-    struct content c;
-    assert_true(content_decode(part_slice(queue_machine_head(b->queues, 1)), &c));
-    assert_true(slice_is(c.body, "b"));
-    checkpoint(b);
-    assert_null(queue_machine_head(b->queues, 1).blob);
-    assert_null(queue_machine_head(b->queues, 2).blob);
-}
-
 static void dead_letters_are_counted_by_reason_and_by_whether_they_are_kept(void **state)
 {
     struct bench *b = *state;
@@ -171,7 +155,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         BENCH_TEST(gets_are_counted_by_kind),
         BENCH_TEST(contents_leave_memory_with_a_checkpoint),
-        BENCH_TEST(the_oldest_ready_content_is_shown),
         BENCH_TEST(dead_letters_are_counted_by_reason_and_by_whether_they_are_kept),
         BENCH_TEST(followers_count_no_dead_letters),
         BENCH_TEST(capacity_is_the_share_of_time_in_which_consumers_could_take_messages),

@@ -9,6 +9,8 @@
 #include <stdlib.h>
 
 #include "base/random.h"
+#include "base/u64.h"
+#include "node/queue/machine/ages.h"
 #include "replication/store/run.h"
 #include "tests/unit/node/queue/machine/bench.h"
 #include "tests/unit/node/queue/machine/model.h"
@@ -47,6 +49,7 @@ struct run {
     unsigned kept_count, checkpoints, failed_checkpoints, twins;
     bool checkpointing, checkpoint_will_fail;
     uint64_t checkpoint_digest;
+    uint64_t known_from_ms; /* The manifests of this machine's version lack the times of arrivals. */
     struct blob *last_chunk;
     unsigned last_port;
 };
@@ -138,6 +141,16 @@ static void compare_effects(struct run *r)
     model_clear_said(&r->model);
 }
 
+static void compare_age(const struct run *r, const struct model_queue *q, bool is_ready, uint64_t age_ms)
+{
+    uint64_t now_ms = r->bench->now_ms, oldest_ms = UINT64_MAX;
+    for (const struct model_message *m = q->messages; m < q->messages + q->count; m++)
+        if (is_ready == (!m->unacked && !m->waits_until_ms)) oldest_ms = u64_min(oldest_ms, m->arrived_ms);
+    if (age_ms == AGE_UNKNOWN && oldest_ms < r->known_from_ms) return;
+    uint64_t expected_ms = u64_minus(now_ms, oldest_ms);
+    assert_in_range(age_ms, expected_ms, expected_ms + expected_ms / AGE_PRECISION);
+}
+
 static void compare_counts(struct run *r)
 {
     for (unsigned i = 0; i < MODEL_QUEUES; i++) {
@@ -150,6 +163,9 @@ static void compare_counts(struct run *r)
         assert_int_equal(s.ready_bytes, bytes);
         assert_int_equal(s.ready + s.unacked + s.delayed, q->count);
         assert_int_equal(s.consumers, q->consumer_count);
+        struct queue_ages ages = queue_machine_ages(r->bench->queues, q->id, r->bench->now_ms);
+        compare_age(r, q, true, ages.ready_ms);
+        compare_age(r, q, false, ages.unacked_ms);
     }
 }
 
@@ -175,6 +191,7 @@ static void compare_with_twin(struct run *r)
         struct bench *other = r->bench;
         r->bench = r->twin;
         r->twin = other;
+        r->known_from_ms = r->bench->now_ms + 1;
     }
     bench_destroy(r->twin);
     r->twin = NULL;

@@ -47,7 +47,7 @@ struct model_message {
     uint64_t id; /* its body says so */
     unsigned key;
     uint64_t group; /* 0: none */
-    uint64_t expires_ms;
+    uint64_t arrived_ms, expires_ms;
     uint64_t waits_until_ms; /* for its next try; 0: it does not wait */
     uint32_t body, delivery_count;
     uint8_t level;
@@ -560,6 +560,7 @@ static inline bool model_put(struct model *m, struct model_queue *q, struct mode
     uint64_t ttl =
         s->message_ttl_ms >= 0 && (uint64_t)s->message_ttl_ms < ttl_ms ? (uint64_t)s->message_ttl_ms : ttl_ms;
     if (ttl != UINT64_MAX) message.expires_ms = m->now_ms + ttl;
+    message.arrived_ms = m->now_ms;
     if (message.level > s->max_priority) message.level = s->max_priority;
     if (!slice_is(s->message_group, "g")) message.group = 0;
     q->messages = mem_grow(q->messages, &q->capacity, q->count + 1, sizeof *q->messages);
