@@ -9,6 +9,7 @@ enum { SPARE_MARKS = 2 };
 void timeline_thin(struct timeline *t, uint64_t oldest, uint64_t now_ms)
 {
     uint32_t kept = 0;
+    CHECK(t->marks || !t->count);
     for (uint32_t i = 0; i < t->count; i++) {
         const struct time_mark *next = i + 1 < t->count ? &t->marks[i + 1] : NULL;
         if (next && next->number <= oldest) continue;
