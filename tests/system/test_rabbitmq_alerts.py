@@ -63,6 +63,11 @@ def test_metrics_and_labels():
             text = cluster.leader("q").get(path)[1].decode()
             found = {name: set(re.findall(r'(\w+)="', labels)) for name, labels in re.findall(r"^(\w+)(.*)$", text, re.MULTILINE)}
             assert [name for name, labels in wanted.items() if name not in found or not found[name].issuperset(labels.split())] == [], path
+        for kind in ("classic", "quorum", "stream"):
+            with kit.connected(cluster.nodes[0]) as connection:
+                kit.declare(connection, kind, arguments={"x-queue-type": kind})
+            line = f'rabbitmq_detailed_queue_info{{vhost="/",queue="{kind}",queue_type="rabbit_{kind}_queue",membership="leader"}} 1\n'
+            kit.wait_for(line, lambda kind=kind, line=line: line in cluster.leader(kind).get(DETAILED)[1].decode())
         text = cluster.nodes[0].get("/metrics")[1].decode()
         version = re.search(r'warren_build_info\{version="(.*?)"', text)[1]
         assert f'rabbitmq_version="3.13.7+warren.{version}"' in text, "nodes of two versions would look alike"

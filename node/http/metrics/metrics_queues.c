@@ -1,5 +1,6 @@
 /* Figures of queues that this node leads: so nodes add up to the cluster. */
 #include "base/mem.h"
+#include "node/formats/message/table.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
@@ -22,6 +23,7 @@ enum {
     SPECIAL_CAPACITY,
     SPECIAL_TIMESTAMP,
     SPECIAL_ZERO,
+    SPECIAL_INFO,
     SPECIAL_LOG, /* of queues with a log */
     /* From here on the value comes from the queue's ledger. */
     SPECIAL_ACCEPTED,
@@ -43,6 +45,9 @@ static const struct queue_figure figures[] = {
      {AT(ready), AT(unacked)}},
     {{"queue_coarse_metrics", "queue_process_reductions_total", "counter", "Always 0: queues are not Erlang processes"},
      .special = SPECIAL_ZERO},
+    {{"queue_coarse_metrics,queue_metrics,queue_consumer_count,queue_delivery_metrics", "queue_info", "gauge",
+      "Always 1; the labels give the type of a queue that this node leads"},
+     .special = SPECIAL_INFO},
     {{"queue_metrics,queue_consumer_count", "queue_consumers", "gauge", "Consumers on a queue"}, {AT(consumers)}},
     {{"queue_metrics", "queue_consumer_capacity", "gauge", "Consumer capacity"}, .special = SPECIAL_CAPACITY},
     {{"queue_metrics", "queue_consumer_utilisation", "gauge", "Same as consumer capacity"},
@@ -145,6 +150,7 @@ static double value_of(const struct queue_figure *f, const struct queue_stat *st
 {
     const uint64_t *fields = (const uint64_t *)stat;
     uint64_t sum = 0;
+    if (f->special == SPECIAL_INFO) return 1;
     if (f->special == SPECIAL_CAPACITY) return (double)stat->capacity_permille / 1000;
     if (f->special == SPECIAL_ACCEPTED) return (double)stat->ledger.accepted;
     if (f->special == SPECIAL_REMOVED) return (double)ledger_counts_removed(&stat->ledger);
@@ -159,7 +165,7 @@ static double value_of(const struct queue_figure *f, const struct queue_stat *st
 struct row {
     struct queue_stat stat;
     uint64_t timestamp; /* of the head; 0: unknown */
-    bool is_log;
+    bool is_log, is_quorum;
     size_t vhost, name, end;
 };
 struct queue_rows {
@@ -194,6 +200,9 @@ static void look(struct shard *s, void *arg)
         if (!r->more || !(q = topology_queue_by_id(broker_topology(b), row->stat.id))) continue;
         row->timestamp = r->figure->special == SPECIAL_TIMESTAMP ? queue_machine_head_timestamp(m, q->id) : 0;
         row->is_log = q->is_log;
+        struct slice type = {0};
+        if (r->figure->special == SPECIAL_INFO) amqp_table_find_string(q->arguments, "x-queue-type", &type);
+        row->is_quorum = slice_is(type, "quorum");
         row->stat.consumers += kafka_consumers_of_stream(b, q->id);
         row->vhost = r->texts.size;
         buf_put_slice(&r->texts, q->vhost);
@@ -234,6 +243,9 @@ static void put_row(struct scrape *s, struct exposition *e, const struct queue_r
         put_discards(e, f->figure.name, &row->stat.ledger, labels);
         return;
     }
+    if (f->special == SPECIAL_INFO)
+        buf_printf(labels, ",queue_type=\"rabbit_%s_queue\",membership=\"leader\"",
+                   row->is_log ? "stream" : row->is_quorum ? "quorum" : "classic");
     buf_put_u8(labels, '}');
     expose_value(e, f->figure.name, buf_slice(labels),
                  f->special == SPECIAL_TIMESTAMP ? (double)row->timestamp : value_of(f, &row->stat));
@@ -263,7 +275,7 @@ static bool put_slice(struct scrape *s, struct exposition *e, const struct queue
 static void put_sum(struct scrape *s, struct exposition *e, const struct queue_figure *f)
 {
     const uint64_t *clients = (const uint64_t *)&s->totals.stats;
-    if (f->special == SPECIAL_TIMESTAMP) return; /* of one queue, or of none */
+    if (f->special == SPECIAL_TIMESTAMP || f->special == SPECIAL_INFO) return; /* of one queue, or of none */
     if (f->clients) expose_count(e, f->figure.name, (struct slice){0}, clients[f->clients - 1]);
     else expose_value(e, f->figure.name, (struct slice){0}, value_of(f, &s->totals.queue));
 }
