@@ -33,6 +33,7 @@ int http_open(struct http **out, const struct http_params *params, struct err *e
     h->routes = &routes;
     pthread_mutex_init(&h->sources_lock, NULL);
     pthread_mutex_init(&h->plugins_lock, NULL);
+    pthread_mutex_init(&h->rehearsal_lock, NULL);
     h->guesses = guess_create();
     h->lobby = lobby_create(HTTP_CONNECTIONS_MAX, server_send_away);
     h->budget = http_budget_create(params->node);
@@ -134,6 +135,7 @@ void http_close(struct http *h)
     http_budget_destroy(h->budget);
     pthread_mutex_destroy(&h->sources_lock);
     pthread_mutex_destroy(&h->plugins_lock);
+    pthread_mutex_destroy(&h->rehearsal_lock);
     json_decref(h->plugins_unsaved);
     for (size_t i = 0; i < HTTP_PLUGIN_PORTS; i++) mem_free(h->plugin_addresses[i]);
     mem_free(h);

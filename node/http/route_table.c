@@ -189,10 +189,13 @@ const struct route_entry route_table[] = {
     {"/api/kafka/topics/{}/{}/partitions/{}/records", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_kafka_records_list},
 
     /* --- Definitions, virtual hosts --- */
-    {"/api/definitions", TAG_ADMINISTRATOR, GET = api_definitions_get, POST = api_definitions_post,
+    {"/api/definitions", TAG_ADMINISTRATOR, GET = api_definitions_get, POST = api_definitions_post, .carries_definitions = true,
      AUDITED(POST, "definitions.imported", NULL)},
-    {"/api/cluster/definitions/check", TAG_ADMINISTRATOR, POST = api_definitions_check}, /* of our own */
-    {"/api/definitions/{}", TAG_POLICYMAKER, GET = api_definitions_get, POST = api_definitions_post,
+    {"/api/cluster/definitions/check", TAG_ADMINISTRATOR, POST = api_definitions_check, .carries_definitions = true}, /* of our own */
+    {"/api/cluster/definitions/plan", TAG_ADMINISTRATOR, POST = api_definitions_plan, .carries_definitions = true},
+    {"/api/cluster/definitions/apply", TAG_ADMINISTRATOR, POST = api_definitions_apply, .carries_definitions = true,
+     AUDITED(POST, "definitions.imported", "vhost")},
+    {"/api/definitions/{}", TAG_POLICYMAKER, GET = api_definitions_get, POST = api_definitions_post, .carries_definitions = true,
      AUDITED(POST, "definitions.imported", "vhost")},
     {"/api/vhosts", TAG_MANAGEMENT, READS_REPLICAS, GET = api_vhosts_list},
     {"/api/vhosts/{}", TAG_MANAGEMENT, DRY_RUNS, CHANGED_BY = TAG_ADMINISTRATOR, READS_REPLICAS, GET = api_vhost_get,

@@ -22,6 +22,7 @@ struct route_entry {
     enum http_tag changed_by; /* methods other than GET, when they need more */
     enum http_tag or_read_by; /* another tag that is enough for GET */
     bool carries_messages;    /* Its body may exceed management.http.max_body_size by a message of the maximum size. */
+    bool carries_definitions; /* An administrator's body may exceed that by DEFINITIONS_BODY_ALLOWANCE. */
     bool figures;             /* GET shows nothing but figures: refused where they are switched off */
     bool reads_replicas;      /* GET shows statistics from this node's replicas, so it waits for the read barrier */
     bool binary_body;         /* The body is not JSON; the handler reads its bytes. */

@@ -25,6 +25,7 @@
 #include "router/json.h"
 #include "router/restores.h"
 
+enum { DEFINITIONS_BODY_ALLOWANCE = 128 << 20 /* A plan needs the whole file. This is about a million queues. */ };
 enum { MESSAGE_TEXT_FACTOR = 3 /* An exported message can have its body twice, in base64. */ };
 
 static const char *const method_names[HTTP_METHODS] = {"GET", "PUT", "POST", "DELETE"};
@@ -306,6 +307,7 @@ bool routes_know_caller(struct request *r)
     if (!r->entry || tag_of(r, r->entry) == TAG_NONE || !caller_login(r)) return false;
     if (r->entry->carries_messages && caller_has(r, tag_of(r, r->entry)))
         r->body_allowance = MESSAGE_TEXT_FACTOR * node_settings(r->http->params.node)->session.message_size_max;
+    if (r->entry->carries_definitions && caller_has(r, TAG_ADMINISTRATOR)) r->body_allowance = DEFINITIONS_BODY_ALLOWANCE;
     return true;
 }
 

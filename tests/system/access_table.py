@@ -407,7 +407,8 @@ TABLE = [
         GET,POST /api/cluster/groups/none/recreation /api/rebalance/queues
         DELETE /api/cluster/members/none/leave
         POST /api/queues/quorum/{v}/none/replicas/add /api/queues/quorum/{v}/none/leader /api/queues/quorum/replicas/on/none/grow
-        /api/definitions /api/cluster/definitions/check /api/vhosts/{v}/start/none /api/users/bulk-delete /api/cluster/members/none/drain
+        /api/definitions /api/cluster/definitions/check /api/cluster/definitions/plan /api/cluster/definitions/apply
+        /api/vhosts/{v}/start/none /api/users/bulk-delete /api/cluster/members/none/drain
         /api/cluster/members/none/revive /api/cluster/members/none/leave /api/this-node/log/rotate /api/this-node/listeners/none
         /api/this-node/reset /api/this-node/join /api/nodes/none/scrub /api/cluster/messages/{v}
         /api/cluster/mqtt-sessions/{v} /api/queues/{v}/none/group

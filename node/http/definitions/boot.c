@@ -11,6 +11,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/definitions/definitions.h"
 #include "node/http/definitions/definitions_file.h"
+#include "node/http/request/budget.h"
 #include "node/http/request/interruption.h"
 #include "node/http/request/request.h"
 #include "node/http/state/items.h"
@@ -116,11 +117,23 @@ static void tell(struct logger *logger, const char *path, size_t refused, struct
                   refused);
 }
 
-static const char imported[] = "imported_definition_hash_value"; /* a global parameter, as in RabbitMQ */
+/* Logs what stays different from the file, and the messages that its policies discard. Takes over `remarks`. */
+static void tell_remarks(struct logger *logger, const char *path, json_t *remarks)
+{
+    const json_t *o;
+    for (size_t i = 0; (o = json_array_get(json_object_get(remarks, "kept"), i)); i++)
+        logger_printf(logger, LOG_WARN, -1, "definitions differ file=\"%s\" kind=%.*s vhost=\"%.*s\" name=\"%.*s\" reason=\"%.*s\"", path,
+                      SLICE_ARG(json_text(o, "kind")), SLICE_ARG(json_text(o, "vhost")), SLICE_ARG(json_text(o, "name")),
+                      SLICE_ARG(json_text(o, "reason")));
+    if (json_object_get(remarks, "discards"))
+        logger_printf(logger, LOG_WARN, -1, "definitions discard messages file=\"%s\" at_most=%llu", path,
+                      (unsigned long long)json_get_u64(remarks, "discards"));
+    json_decref(remarks);
+}
 
 static struct item_name mark_name(void)
 {
-    return (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER, .name = slice_str(imported)};
+    return (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER, .name = slice_str(BOOT_HASH_PARAMETER)};
 }
 
 /* skip_if_unchanged: the cluster has all of it. */
@@ -146,9 +159,13 @@ static void remember(struct boot *b)
 static void load(struct boot *b, struct file *f)
 {
     struct request r = {.http = b->http, .trusted = true};
+    json_t *remarks;
     struct buf reasons = {0};
     r.caller.user = mem_strdup("load_definitions");
-    size_t refused = definitions_import(&r, f->content, (struct slice){0}, &reasons);
+    size_t refused = definitions_import(&r, f->content, &reasons, &remarks);
+    http_budget_release(&r);
+    json_decref(r.silent_nodes);
+    tell_remarks(node_settings(b->http->params.node)->logger, f->path, remarks);
     tell(node_settings(b->http->params.node)->logger, f->path, refused, &reasons);
     b->loaded++;
     b->refused += refused;

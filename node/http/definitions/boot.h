@@ -8,6 +8,8 @@
 
 #include "node/http/request/request.h"
 
+#define BOOT_HASH_PARAMETER "imported_definition_hash_value" /* a global parameter, as in RabbitMQ */
+
 struct boot;
 
 void boot_open(struct boot **b, struct http *h, const struct http_definitions *definitions);

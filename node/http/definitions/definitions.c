@@ -243,13 +243,13 @@ static json_t *head_of_vhost(struct http *h, struct slice vhost)
 static const struct head_list {
     const char *name;
     enum registry_kind kind;
-    const char *members[8]; /* none: all */
+    const char *members[9]; /* none: all */
 } head_lists[] = {{"users", REGISTRY_USER, {"name", "password_hash", "hashing_algorithm", "tags", "limits", "password_scram"}},
                   {"vhosts", REGISTRY_VHOST},
                   {"permissions", REGISTRY_PERMISSION, {"user", "vhost", "configure", "write", "read"}},
                   {"topic_permissions", REGISTRY_TOPIC_PERMISSION, {"user", "vhost", "exchange", "write", "read"}},
                   {"parameters", REGISTRY_PARAMETER, {"value", "vhost", "component", "name", "owner"}},
-                  {"policies", REGISTRY_POLICY, {"vhost", "name", "pattern", "apply-to", "definition", "priority", "owner"}}};
+                  {"policies", REGISTRY_POLICY, {"vhost", "name", "pattern", "apply-to", "definition", "priority", "owner", "combine"}}};
 enum { HEAD_LISTS = sizeof head_lists / sizeof head_lists[0] };
 
 struct projection {

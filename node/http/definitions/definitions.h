@@ -7,11 +7,11 @@
 json_t *definitions_of_all(struct http *h);
 json_t *definitions_of_vhost(struct http *h, struct slice vhost);
 
-/* Brings in what `file` names, as the caller of `r`. What is there stays, and what is refused does not keep the rest
- * from being done. */
-size_t definitions_import(struct request *r, const json_t *file, struct slice vhost, struct buf *reasons);
+/* Imports `file` as the caller of `r`, and returns the number of refusals, which do not keep the rest from being done. Appends a
+ * line to `reasons` for each. Sets `remarks` to a new object, which can have the lists "kept" and "messages" of a plan. */
+size_t definitions_import(struct request *r, const json_t *file, struct buf *reasons, json_t **remarks);
 
-request_handler api_definitions_get, api_definitions_post, api_definitions_check;
+request_handler api_definitions_get, api_definitions_post, api_definitions_check, api_definitions_plan, api_definitions_apply;
 /* Returns a new object with only these members, in this order. The list ends with NULL. */
 json_t *definitions_project(const json_t *from, const char *const *members);
 

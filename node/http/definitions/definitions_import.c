@@ -1,18 +1,14 @@
-/* POST /api/definitions: brings in what a file names. What is there already stays as it is, so a file may come again.
- * The whole is rehearsed first: when something is refused, all that is refused is told, and nothing is done. With
- * ?skip_refused=true the rest is done. */
-#include <stdio.h>
-
+/* Goes through the entries of a file of definitions: once in the rehearsal of a plan (plan.h), and once to carry it out. */
+#include "node/access/auth/auth.h"
+#include "node/access/auth/scram.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
 #include "node/http/definitions/definitions.h"
 #include "node/http/definitions/destinations.h"
 #include "node/http/definitions/entries.h"
-#include "node/http/definitions/import_steps.h"
+#include "node/http/definitions/plan.h"
 #include "node/http/definitions/policy_batch.h"
-#include "node/http/definitions/rehearsal.h"
-#include "node/http/definitions/upload.h"
 #include "node/http/request/interruption.h"
 #include "node/http/request/request.h"
 #include "node/http/request/secrets.h"
@@ -20,19 +16,17 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/lanes.h"
-#include "node/http/state/shards.h"
-#include "node/http/stats/stats.h"
 #include "node/queue/port/events.h"
 #include "router/internal_state.h"
 #include "router/json.h"
 #include "router/link_owner.h"
 #include "router/policy.h"
-#include "router/members.h"
 #include "router/queue_defaults.h"
 
 enum { REPORTED_MAX = 10000 /* refusals that are told one by one */ };
 
 struct import {
+    struct plan *plan;
     struct request *request;
     struct slice vhost;          /* data not NULL: everything belongs there */
     struct slice version;        /* of RabbitMQ, as the file says */
@@ -43,14 +37,10 @@ struct import {
     struct destinations destinations; /* zeroed in a rehearsal, and until the registry is imported */
     struct destinations in_use;       /* those that the existing definitions name */
     struct held_changes *held;
-    struct import_steps steps;
-    struct buf report;
-    size_t refused;
-    bool outcome_unknown; /* A change timed out, and may still take effect. */
-    bool interrupted;     /* A timeout or a limit may have kept a valid queue, exchange or binding out. */
-    json_t *left_out; /* rehearsed: what is not there, by definitions_not_there(). Carried out, it is in `refused` */
-    json_t *queues;   /* If not NULL, a dry run lists its queues here, with their policies. */
-    json_t *gone;     /* "vhost/name" of queues and exchanges that were left out: nothing can be bound to them */
+    bool interrupted;    /* A timeout or a limit may have kept a valid queue, exchange or binding out. */
+    json_t *gone;        /* the set of the exchanges that were left out, to which nothing can be bound */
+    const char *section; /* of the entry that is being rehearsed, or NULL */
+    const json_t *entry;
 };
 
 static struct slice vhost_of(const struct import *i, const json_t *o)
@@ -58,12 +48,22 @@ static struct slice vhost_of(const struct import *i, const json_t *o)
     return i->vhost.data ? i->vhost : json_text(o, "vhost");
 }
 
+/* Adds to one of the plan's lists. The results of real changes come later, and so are known only by `what` and `name`. */
+static void remark(struct import *i, const char *list, const char *what, struct slice name, const char *why)
+{
+    json_t *o = json_pack("{s:s,s:o}", "kind", i->section ? i->section : what, "name", json_slice(name));
+    if (i->section && vhost_of(i, i->entry).data) json_put(o, "vhost", json_slice(vhost_of(i, i->entry)));
+    plan_append(i->plan, list, o, why);
+}
+
 static void report(struct import *i, const char *what, struct slice name, const char *why)
 {
+    struct plan *p = i->plan;
     if (i->destinations.missing)
         destinations_note_missing(&i->destinations, strcmp(what, "binding of") == 0 ? "exchange" : what, name);
-    if (i->refused++ >= REPORTED_MAX) return;
-    buf_printf(&i->report, "%s%s %.*s: %s", i->report.size ? "\n" : "", what, (int)name.size,
+    if (p->refused++ >= REPORTED_MAX) return;
+    remark(i, i->rehearsal ? "refused" : "failed", what, name, why);
+    buf_printf(&p->reasons, "%s%s %.*s: %s", p->reasons.size ? "\n" : "", what, (int)name.size,
                name.data ? (const char *)name.data : "", why);
 }
 
@@ -72,13 +72,19 @@ static void told(void *arg, const char *what, struct slice name, const struct re
 {
     struct import *i = arg;
     if (why) report(i, what, name, why->text);
-    if (why && why->code == REFUSED_OUTCOME_UNKNOWN) i->outcome_unknown = i->interrupted = true;
+    if (why && why->code == REFUSED_OUTCOME_UNKNOWN) i->plan->outcome_unknown = i->interrupted = true;
     if (why && why->code == REFUSED_PRECONDITION && strstr(why->text, " is reached")) i->interrupted = true;
+}
+
+static json_t *stored_value(struct import *i, struct item_name name)
+{
+    if (!i->rehearsal) return item_get(i->request->http, name);
+    return inventory_value(rehearsal_after(i->rehearsal), &(struct definition){name.kind, name.vhost, name.name, name.detail});
 }
 
 static bool is_stored(struct import *i, struct item_name name, const json_t *value)
 {
-    json_t *stored = item_get(i->request->http, name);
+    json_t *stored = stored_value(i, name);
     bool same = json_equal(stored, value);
     json_decref(stored);
     return same;
@@ -99,15 +105,21 @@ static void set(struct import *i, const char *what, struct item_name name, json_
     struct refusal why;
     bool ok = may_set(i, name, value, &why);
     bool is_policy = name.kind == REGISTRY_POLICY || name.kind == REGISTRY_OPERATOR_POLICY;
+    if (i->rehearsal) rehearsal_mention(i->rehearsal, &(struct definition){name.kind, name.vhost, name.name, name.detail}, MENTION_LISTED);
     if (ok && !i->rehearsal && is_policy) {
         policy_batch_add(&i->policies, name, value);
         return;
     }
     if (!i->rehearsal && is_policy) policy_batch_note_refused(&i->policies, name.vhost);
-    /* An unchanged policy is not set again, so a value that an older version has stored does not block the import. */
-    if (!ok || (is_policy && is_stored(i, name, value))) json_decref(value);
-    else if (i->rehearsal) ok = rehearsal_set(i->rehearsal, name, value, &why);
-    else ok = item_set_quietly(i->request, name, value, &why);
+    /* An unchanged item is not set again, so a value that an older version has stored does not block the import. */
+    if (!ok || is_stored(i, name, value)) {
+        json_decref(value);
+    } else if (i->rehearsal) {
+        ok = rehearsal_set(i->rehearsal, name, value, &why);
+        i->plan->changes_settings |= is_policy || name.kind == REGISTRY_PARAMETER; /* It can configure a Kafka topic. */
+    } else {
+        ok = item_set_quietly(i->request, name, value, &why);
+    }
     told(i, what, name.name, ok ? NULL : &why);
 }
 
@@ -119,6 +131,19 @@ static const char *hashing_of(struct slice version)
     if (slice_is(version, "3.6.0")) return "rabbit_password_hashing_sha256";
     bool old = version.size > 3 && !memcmp(version.data, "3.", 2) && version.data[2] <= '5' && version.data[3] == '.';
     return old ? "rabbit_password_hashing_md5" : NULL;
+}
+
+/* A new hash has a new salt, so a password that the user has already would look like a change in every plan. */
+static void keep_hash_of_same_password(struct import *i, struct slice name, json_t *user)
+{
+    struct slice password = json_text(user, "password");
+    json_t *stored = password.size ? stored_value(i, (struct item_name){.kind = REGISTRY_USER, .name = name}) : NULL;
+    if (json_object_get(stored, SCRAM_MEMBER) &&
+        auth_hash_fits(json_text(stored, "password_hash"), json_text(stored, "hashing_algorithm"), password)) {
+        json_object_set(user, "password_hash", json_object_get(stored, "password_hash"));
+        json_object_set(user, "hashing_algorithm", json_object_get(stored, "hashing_algorithm"));
+    }
+    json_decref(stored);
 }
 
 static void import_user(struct import *i, const json_t *entry)
@@ -134,6 +159,7 @@ static void import_user(struct import *i, const json_t *entry)
         json_decref(o);
         return;
     }
+    keep_hash_of_same_password(i, name, o);
     set(i, "user", (struct item_name){.kind = REGISTRY_USER, .name = name}, user_value(i->request->http, name, o));
     json_object_foreach(json_object_get(o, "limits"), limit, value) set(
         i, "limit of user", (struct item_name){REGISTRY_USER_LIMIT, {0}, name, slice_str(limit)}, json_incref(value));
@@ -143,7 +169,7 @@ static void import_user(struct import *i, const json_t *entry)
 static void import_vhost(struct import *i, const json_t *o)
 {
     struct item_name name = {.kind = REGISTRY_VHOST, .name = json_text(o, "name")};
-    set(i, "vhost", name, vhost_value(o, item_get(i->request->http, name)));
+    set(i, "vhost", name, vhost_value(o, stored_value(i, name)));
 }
 
 static void import_permission(struct import *i, const json_t *o)
@@ -216,10 +242,18 @@ static void set_parameter(struct import *i, struct item_name name, json_t *value
     json_decref(stored);
 }
 
+/* A shovel declares its own queues, and would declare them again after they were pruned. */
+static void mention_shovel_queues(struct import *i, struct slice vhost, const json_t *shovel)
+{
+    rehearsal_mention(i->rehearsal, &(struct definition){DEFINITION_QUEUE, vhost, json_text(shovel, "src-queue")}, MENTION_NEEDED);
+    rehearsal_mention(i->rehearsal, &(struct definition){DEFINITION_QUEUE, vhost, json_text(shovel, "dest-queue")}, MENTION_NEEDED);
+}
+
 static void import_parameter(struct import *i, const json_t *o)
 {
     struct slice component = json_text(o, "component"), name = json_text(o, "name"), vhost = vhost_of(i, o);
     json_t *value = json_object_get(o, "value");
+    if (i->rehearsal && slice_is(component, "shovel")) mention_shovel_queues(i, vhost, value);
     if (slice_is(component, "vhost-limits")) import_vhost_limits(i, vhost, value);
     else if (slice_is(component, "operator_policy"))
         set(i, "operator policy", (struct item_name){REGISTRY_OPERATOR_POLICY, vhost, name, {0}}, policy_value(value));
@@ -242,10 +276,16 @@ static void import_global_parameter(struct import *i, const json_t *o)
 
 /* --- exchanges, queues, bindings --- */
 
-/* Returns true if the change can bring messages to a queue whose policy is still postponed. */
+/* Returns true if new policies or arguments of existing queues are waiting for their destinations. */
+static bool has_postponed_settings(const struct import *i)
+{
+    return i->policies.count || json_array_size(i->plan->new_arguments);
+}
+
+/* Returns true if the change can bring messages to a queue whose settings are still postponed. */
 static bool waits_for_policies(const struct import *i, const struct change *change)
 {
-    if (!i->policies.count || i->steps.binds_first) return false;
+    if (!i->held || !has_postponed_settings(i) || i->plan->steps.binds_first) return false;
     if (change->kind != CHANGE_DECLARE_QUEUE) return change->kind == CHANGE_BIND;
     return destinations_include(&i->in_use, "queue", change->queue.name) ||
            destinations_include(&i->in_use, "exchange", slice_str(""));
@@ -291,21 +331,21 @@ struct there {
     bool queue, found;
 };
 
+static void look_in(const struct topology *topology, struct there *t)
+{
+    t->found = t->queue ? topology_queue(topology, t->vhost, t->name) != NULL : topology_exchange(topology, t->vhost, t->name) != NULL;
+}
+
 static void look(struct shard *s, void *arg)
 {
-    struct there *t = arg;
-    struct topology *topology = broker_topology(shard_broker(s));
-    t->found = t->queue ? topology_queue(topology, t->vhost, t->name) != NULL
-                        : topology_exchange(topology, t->vhost, t->name) != NULL;
+    look_in(broker_topology(shard_broker(s)), arg);
 }
 
 static bool is_there(struct import *i, struct slice vhost, struct slice name, bool queue)
 {
     struct there t = {vhost, name, queue, false};
-    if (i->rehearsal)
-        return queue ? rehearsal_has_queue(i->rehearsal, vhost, name)
-                     : rehearsal_has_exchange(i->rehearsal, vhost, name);
-    shard_call_any(node_shard(i->request->http->params.node, 0), look, &t);
+    if (i->rehearsal) look_in(rehearsal_after(i->rehearsal), &t);
+    else shard_call_any(node_shard(i->request->http->params.node, 0), look, &t);
     return t.found;
 }
 
@@ -317,12 +357,73 @@ static bool short_enough(struct import *i, const char *what, struct slice name)
     return false;
 }
 
+/* Says that a queue or an exchange differs from its entry in `field`, and stays as it is. */
+static void report_difference(struct import *i, const char *what, struct slice name, const char *field)
+{
+    struct refusal why;
+    if (i->plan->keeps_existing) {
+        rule_refuse(&why, REFUSED_PRECONDITION, "it exists, and keeps its other value of '%s'; see warrenctl plan", field);
+        remark(i, "kept", what, name, why.text);
+    } else {
+        rule_refuse(&why, REFUSED_PRECONDITION, "'%s' cannot change; delete the %s first, or use a new name", field, what);
+        report(i, what, name, why.text);
+    }
+}
+
+/* Reports each of the `wanted` properties that the existing queue or exchange lacks. Takes over the object. */
+static void compare_properties(struct import *i, const char *what, const struct definition *d, json_t *wanted)
+{
+    json_t *current = inventory_value(rehearsal_after(i->rehearsal), d), *value;
+    const char *field;
+    json_object_foreach(wanted, field, value)
+    {
+        if (!json_equal(value, json_object_get(current, field))) report_difference(i, what, d->name, field);
+    }
+    json_decref(current);
+    json_decref(wanted);
+}
+
+/* Returns true if the table is that of the existing queue as an export shows it, which loses some types. */
+static bool is_as_exported(struct import *i, const struct definition *queue, struct slice arguments)
+{
+    json_t *current = inventory_value(rehearsal_after(i->rehearsal), queue), *wanted = json_table_for_export(arguments);
+    bool is_same = json_equal(wanted, json_object_get(current, "arguments"));
+    json_decref(current);
+    json_decref(wanted);
+    return is_same;
+}
+
+static void compare_queue(struct import *i, const json_t *o, struct slice arguments)
+{
+    struct definition d = {DEFINITION_QUEUE, vhost_of(i, o), json_text(o, "name")};
+    struct change change = {.kind = CHANGE_QUEUE_ARGUMENTS, .queue = {.name = d.name, .arguments = arguments}};
+    struct refusal why;
+    bool is_repeated = rehearsal_mention_of(i->rehearsal, &d) == MENTION_LISTED;
+    rehearsal_mention(i->rehearsal, &d, MENTION_LISTED);
+    compare_properties(i, "queue", &d, json_pack("{s:b,s:b}", "durable", is_durable(o), "auto_delete", is_true(o, "auto_delete")));
+    if (is_as_exported(i, &d, arguments) || !rehearsal_differs(i->rehearsal, d.vhost, &change)) return;
+    if (i->plan->keeps_existing) {
+        report_difference(i, "queue", d.name, "arguments");
+    } else if (is_repeated) {
+        report(i, "queue", d.name, "the file has it twice, with different arguments");
+    } else if (rehearsal_change(i->rehearsal, d.vhost, &change, &why)) {
+        json_array_append(i->plan->new_arguments, (json_t *)o);
+        i->plan->changes_settings = true;
+    } else {
+        report(i, "queue", d.name, why.text);
+    }
+}
+
 static void import_queue(struct import *i, const json_t *o)
 {
     struct buf arguments = {0};
     struct slice vhost = vhost_of(i, o), name = json_text(o, "name");
-    if (!short_enough(i, "queue", name) || is_there(i, vhost, name, true)) return;
-    if (!read_arguments(i, "queue", name, o, &arguments)) return;
+    if (!short_enough(i, "queue", name) || !read_arguments(i, "queue", name, o, &arguments)) return;
+    if (is_there(i, vhost, name, true)) {
+        if (i->rehearsal) compare_queue(i, o, buf_slice(&arguments));
+        buf_close(&arguments);
+        return;
+    }
     struct change change = {.kind = CHANGE_DECLARE_QUEUE,
                             .queue = {.name = name,
                                       .durable = is_durable(o),
@@ -332,11 +433,21 @@ static void import_queue(struct import *i, const json_t *o)
     submit(i, "queue", name, vhost, &change, arguments);
 }
 
+static void compare_exchange(struct import *i, struct slice vhost, const struct exchange *x)
+{
+    struct definition d = {DEFINITION_EXCHANGE, vhost, x->name};
+    json_t *wanted = json_pack("{s:b,s:b,s:b,s:o}", "durable", x->durable, "auto_delete", x->auto_delete, "internal", x->internal,
+                               "arguments", json_table_for_export(x->arguments));
+    if (x->type.size) json_put(wanted, "type", json_slice(x->type));
+    rehearsal_mention(i->rehearsal, &d, MENTION_LISTED);
+    compare_properties(i, "exchange", &d, wanted);
+}
+
 static void import_exchange(struct import *i, const json_t *o)
 {
     struct buf arguments = {0};
     struct slice vhost = vhost_of(i, o), name = json_text(o, "name"), type = json_text(o, "type");
-    if (!short_enough(i, "exchange", name) || !short_enough(i, "type", type) || is_there(i, vhost, name, false)) return;
+    if (!short_enough(i, "exchange", name) || !short_enough(i, "type", type)) return;
     if (slice_is(name, "amq.rabbitmq.log")) return; /* RabbitMQ 4.3 exports this exchange of its own. */
     if (!read_arguments(i, "exchange", name, o, &arguments)) return;
     struct change change = {.kind = CHANGE_DECLARE_EXCHANGE,
@@ -346,24 +457,18 @@ static void import_exchange(struct import *i, const json_t *o)
                                          .auto_delete = is_true(o, "auto_delete"),
                                          .internal = is_true(o, "internal"),
                                          .arguments = buf_slice(&arguments)}};
-    submit(i, "exchange", name, vhost, &change, arguments);
-}
-
-static json_t *name_of(const struct import *i, const json_t *o, const char *member)
-{
-    json_t *vhost = json_key(vhost_of(i, o)), *name = json_key(json_text(o, member));
-    json_t *both = json_sprintf("%s/%s", json_string_value(vhost), json_string_value(name));
-    json_decref(vhost);
-    json_decref(name);
-    return both;
+    if (!is_there(i, vhost, name, false)) {
+        submit(i, "exchange", name, vhost, &change, arguments);
+        return;
+    }
+    if (i->rehearsal && name.size && !declare_name_is_reserved(name)) compare_exchange(i, vhost, &change.exchange);
+    buf_close(&arguments);
 }
 
 static bool is_gone(const struct import *i, const json_t *o, const char *member)
 {
-    json_t *name = name_of(i, o, member);
-    bool gone = json_object_get(i->gone, json_string_value(name)) != NULL;
-    json_decref(name);
-    return gone;
+    return json_object_size(i->gone) &&
+           definition_map_get(i->gone, &(struct definition){DEFINITION_EXCHANGE, vhost_of(i, o), json_text(o, member)});
 }
 
 /* Definitions have the bindings of the event exchange, but not the exchange. If it cannot be enabled, they are refused. */
@@ -374,7 +479,7 @@ static void enable_event_exchange(struct import *i, struct slice vhost)
     if (!r->trusted || !slice_is(vhost, event_vhost) || is_there(i, vhost, slice_str(AUDIT_EXCHANGE), false)) return;
     struct topology_command command = events_exchange_command(event_vhost, true);
     struct node_change_result result;
-    if (i->rehearsal) rehearsal_apply(i->rehearsal, &command);
+    if (i->rehearsal) rehearsal_apply(i->rehearsal, &command, &(struct refusal){0});
     else if (!node_change(r->http->params.node, &command, &result))
         audit_report(r, audit_begin(r, "event_exchange.enabled"));
 }
@@ -423,19 +528,10 @@ static const struct section {
 /* Told as a refusal when it is carried out; a rehearsal does not stop for it, and lists it. */
 static void leave_out(struct import *i, const struct section *part, const json_t *o, const char *why)
 {
-    json_t *name = name_of(i, o, "name");
-    json_object_set_new(i->gone, json_string_value(name), json_true());
-    json_decref(name);
-    if (!i->rehearsal) {
-        report(i, part->what, json_text(o, "name"), why);
-        return;
-    }
-    json_t *told = json_object();
-    json_put(told, "kind", json_string(part->name));
-    json_put(told, "vhost", json_slice(vhost_of(i, o)));
-    json_put(told, "name", json_slice(json_text(o, "name")));
-    json_put(told, "reason", json_string(why));
-    json_array_append_new(i->left_out, told);
+    struct slice name = json_text(o, "name");
+    definition_map_set(i->gone, &(struct definition){DEFINITION_EXCHANGE, vhost_of(i, o), name}, json_true());
+    if (i->rehearsal) remark(i, "left_out", part->what, name, why);
+    else report(i, part->what, name, why);
 }
 
 /* Permissions are told by their user, bindings by their source. */
@@ -457,9 +553,12 @@ static void import_entry(struct import *i, const struct section *part, const jso
     const char *not_there = definitions_not_there(part->name, o);
     bool is_sound = definitions_entry_is_sound(part->name, o, &why);
     if (!is_sound && !i->rehearsal && part->import == import_policy) policy_batch_note_refused(&i->policies, vhost_of(i, o));
+    i->section = i->rehearsal ? part->name : NULL;
+    i->entry = o;
     if (!is_sound) report(i, part->what, label_of(o), why.text);
     else if (not_there) leave_out(i, part, o, not_there);
     else part->import(i, o);
+    i->section = NULL;
 }
 
 /* Without its queues and bindings, a shovel or a dead-letter policy would discard the messages of existing queues. */
@@ -483,7 +582,7 @@ static bool is_in_stage(const struct import *i, const struct section *part, cons
     bool is_destination = is_binding ? destinations_include(&i->destinations, "exchange", json_text(o, "source"))
                                      : destinations_include(&i->destinations, part->what, json_text(o, "name"));
     if (!is_destination) return stage == STAGE_OTHER_OBJECTS;
-    return stage == (is_binding && import_steps_binds_late(&i->steps, o) ? STAGE_LATE_BINDINGS : STAGE_DESTINATIONS);
+    return stage == (is_binding && import_steps_binds_late(&i->plan->steps, o) ? STAGE_LATE_BINDINGS : STAGE_DESTINATIONS);
 }
 
 static bool may_start_shovel(const struct import *i, const json_t *o)
@@ -497,6 +596,8 @@ static void import_stage(struct import *i, const json_t *file, enum stage stage)
         const json_t *list = json_object_get(file, part->name);
         if (stage == STAGE_REGISTRY && list && !json_is_array(list) && !json_is_null(list))
             report(i, part->name, (struct slice){0}, "must be a JSON array");
+        if (i->rehearsal && i->vhost.data && !part->of_vhost && json_array_size(list))
+            remark(i, "kept", part->name, (struct slice){0}, "an import into one vhost ignores this section");
         for (size_t k = 0; k < json_array_size(list) && (!i->vhost.data || part->of_vhost); k++) {
             const json_t *o = json_array_get(list, k);
             if (http_is_interrupted(i->request->http)) {
@@ -514,31 +615,52 @@ static void import_stage(struct import *i, const json_t *file, enum stage stage)
 /* Policies come before the queues if they can, because they decide where a new queue is placed. */
 static void apply_policies_early(struct import *i)
 {
-    static const struct refusal no_majority = {
-        .code = REFUSED_OUTCOME_UNKNOWN,
-        .text = "timed out waiting for the cluster; check that a majority of the nodes is running"};
     struct http *h = i->request->http;
     if (!i->policies.count) return;
-    if (!node_confirm_topology(h->params.node)) {
-        policy_batch_refuse(&i->policies, &no_majority, told, i);
-        return;
-    }
-    policy_batch_hold_back(&i->policies, h, told, i);
-    if (!policy_batch_needs_bindings(&i->policies, h)) policy_batch_apply(&i->policies, i->request, i->held, told, i);
+    policy_batch_hold_back(&i->policies, i->request, told, i);
+    if (!json_array_size(i->plan->new_arguments) && !policy_batch_needs_bindings(&i->policies, h))
+        policy_batch_apply(&i->policies, i->request, i->held, told, i);
 }
 
-/* Postponed policies act on existing queues, whose messages can take existing bindings. Other imports avoid the export,
- * because a large file arrives in many parts. */
+/* Postponed settings act on existing queues, whose messages can take existing bindings. Other imports avoid the export. */
 static json_t *existing_definitions(const struct import *i)
 {
     struct http *h = i->request->http;
-    if (!i->policies.count) return json_pack("{s:o}", "policies", items_shown(h, REGISTRY_POLICY, i->vhost));
+    if (!has_postponed_settings(i)) return json_pack("{s:o}", "policies", items_shown(h, REGISTRY_POLICY, i->vhost));
     return i->vhost.data ? definitions_of_vhost(h, i->vhost) : definitions_of_all(h);
+}
+
+/* A pruned policy goes in the same step as the others change. Otherwise a queue could briefly fall back to it. */
+static void add_pruned_policies(const struct plan *p, struct policy_batch *b)
+{
+    for (size_t k = 0; k < p->deletion_count; k++) {
+        const struct definition *d = &p->deletions[k];
+        if (d->kind == REGISTRY_POLICY || d->kind == REGISTRY_OPERATOR_POLICY)
+            policy_batch_add(b, (struct item_name){d->kind, d->vhost, d->name}, NULL);
+    }
+}
+
+/* Arguments change in one step with the policies, because a setting may be moving from the one to the other. */
+static void apply_postponed_settings(struct import *i)
+{
+    bool is_safe = !i->interrupted && destinations_are_complete(&i->destinations);
+    const json_t *o;
+    for (size_t k = 0; (o = json_array_get(i->plan->new_arguments, k)); k++) {
+        struct buf arguments = {0};
+        struct change change = {.kind = CHANGE_QUEUE_ARGUMENTS, .queue.name = json_text(o, "name")};
+        if (!is_safe) told(i, "queue", change.queue.name, &held_back);
+        if (!is_safe || !read_arguments(i, "queue", change.queue.name, o, &arguments)) continue;
+        change.queue.arguments = buf_slice(&arguments);
+        held_changes_add(i->held, "queue", change.queue.name, vhost_of(i, o), &change, arguments);
+    }
+    if (is_safe) policy_batch_apply(&i->policies, i->request, i->held, told, i);
+    else policy_batch_refuse(&i->policies, &held_back, told, i);
 }
 
 static void import_later_stages(struct import *i, const json_t *file)
 {
     i->held = held_changes_open(i->request, told, i);
+    add_pruned_policies(i->plan, &i->policies);
     apply_policies_early(i);
     json_t *existing = existing_definitions(i), *changed = policy_batch_list_changes(&i->policies, i->request->http);
     destinations_init(&i->destinations, file, existing);
@@ -547,14 +669,14 @@ static void import_later_stages(struct import *i, const json_t *file)
     destinations_init(&i->in_use, NULL, existing);
     json_decref(existing);
     import_stage(i, file, STAGE_DESTINATIONS);
-    if (i->steps.binds_first) import_stage(i, file, STAGE_LATE_BINDINGS);
-    if (i->interrupted || !destinations_are_complete(&i->destinations))
-        policy_batch_refuse(&i->policies, &held_back, told, i);
-    else policy_batch_apply(&i->policies, i->request, i->held, told, i);
+    if (i->plan->steps.binds_first) import_stage(i, file, STAGE_LATE_BINDINGS);
+    apply_postponed_settings(i);
     held_changes_close(i->held);
+    i->held = NULL;
     destinations_close(&i->in_use);
     import_stage(i, file, STAGE_OTHER_OBJECTS);
     import_stage(i, file, STAGE_SHOVELS);
+    prune_carry_out(i->plan, told, i);
     destinations_close(&i->destinations);
 }
 
@@ -594,46 +716,40 @@ static void check_sections(struct import *i, const json_t *file)
     bool has_section = false;
     json_object_foreach((json_t *)file, name, value)
     {
-        bool is_known = is_section(name) || is_remark(name);
-        has_section |= is_known;
-        if (is_known || !(json_is_array(value) || json_is_object(value))) continue;
+        has_section |= is_section(name);
+        if (is_section(name) || is_remark(name) || !(json_is_array(value) || json_is_object(value))) continue;
         report(i, "section", slice_str(name),
                "it is unknown; the sections are users, vhosts, permissions, topic_permissions, global_parameters, "
                "parameters, policies, queues, exchanges and bindings");
     }
-    if (!has_section && !i->refused && json_object_size(file))
+    if (!has_section && !i->plan->refused && json_object_size(file))
         report(i, "the", slice_str("file"), "it has no section of definitions, such as queues");
 }
 
-/* Gives how many were refused. */
-static size_t go_through(struct import *i, const json_t *file, struct buf *reasons)
+static void go_through(struct import *i)
 {
-    read_versions(i, file);
-    check_sections(i, file);
+    struct plan *p = i->plan;
+    read_versions(i, p->file);
+    check_sections(i, p->file);
     i->gone = json_object();
-    import_stage(i, file, STAGE_REGISTRY);
-    if (!i->rehearsal) import_later_stages(i, file);
+    import_stage(i, p->file, STAGE_REGISTRY);
+    if (!i->rehearsal) import_later_stages(i, p->file);
     json_decref(i->gone);
-    if (i->refused > REPORTED_MAX) buf_printf(&i->report, "\nand %zu more", i->refused - REPORTED_MAX);
-    *reasons = i->report;
-    return i->refused;
+    if (p->refused > REPORTED_MAX) buf_printf(&p->reasons, "\nand %zu more", p->refused - REPORTED_MAX);
 }
 
-static size_t rehearse(struct import *i, const json_t *file, struct buf *reasons)
+void import_rehearse(struct plan *p)
 {
-    i->rehearsal = rehearsal_open(i->request->http);
-    size_t refused = go_through(i, file, reasons);
-    if (i->queues) rehearsal_list_queue_policies(i->rehearsal, i->queues);
-    rehearsal_close(i->rehearsal);
-    return refused;
+    p->rehearsal = rehearsal_open(p->request);
+    go_through(&(struct import){p, p->request, p->vhost, .rehearsal = p->rehearsal});
 }
 
-static size_t apply(struct import *i, const json_t *file, struct buf *reasons)
+void import_carry_out(struct plan *p)
 {
-    i->lanes = lanes_open(i->request, told, i);
-    size_t refused = go_through(i, file, reasons);
-    lanes_close(i->lanes);
-    return refused;
+    struct import i = {p, p->request, p->vhost};
+    i.lanes = lanes_open(p->request, told, &i);
+    go_through(&i);
+    lanes_close(i.lanes);
 }
 
 static void collect_policies(const struct import *i, const json_t *file, const char *section, struct policy_batch *b)
@@ -650,71 +766,18 @@ static void collect_policies(const struct import *i, const json_t *file, const c
     }
 }
 
-/* Fills `i->steps`. Returns false and appends to `reasons` if no order of the steps is safe. */
-static bool plan_steps(struct import *i, const json_t *file, bool in_parts, struct buf *reasons)
+void import_choose_steps(struct plan *p, bool in_parts)
 {
+    struct import i = {p, p->request, p->vhost};
     struct policy_batch policies = {0};
-    struct import_subject subject = {i->request->http, file, i->vhost, &policies};
-    collect_policies(i, file, "parameters", &policies);
-    collect_policies(i, file, "policies", &policies);
-    bool is_safe = in_parts ? import_steps_plan_parts(&i->steps, &subject, reasons)
-                            : import_steps_plan(&i->steps, &subject, reasons);
+    struct import_subject subject = {p->request, p->file, p->vhost, &policies};
+    collect_policies(&i, p->file, "parameters", &policies);
+    collect_policies(&i, p->file, "policies", &policies);
+    add_pruned_policies(p, &policies);
+    if (!(in_parts ? import_steps_plan_parts : import_steps_plan)(&p->steps, &subject, &p->reasons)) {
+        p->refused++;
+        json_t *reason = json_slice(buf_slice(&p->reasons));
+        plan_append(p, "refused", json_pack("{s:s,s:s,s:o}", "kind", "policies", "name", "", "reason", reason), NULL);
+    }
     policy_batch_close(&policies);
-    return is_safe;
-}
-
-size_t definitions_import(struct request *r, const json_t *file, struct slice vhost, struct buf *reasons)
-{
-    struct import i = {.request = r, .vhost = vhost};
-    size_t refused = plan_steps(&i, file, false, reasons) ? apply(&i, file, reasons) : 1;
-    import_steps_close(&i.steps);
-    return refused;
-}
-
-static void carry_out(struct request *r, struct answer *a, const json_t *file, struct slice vhost, bool rehearsed_only)
-{
-    struct buf reasons = {0};
-    json_t *left_out = json_array();
-    struct import trial = {.request = r, .vhost = vhost, .left_out = left_out}, real = {.request = r, .vhost = vhost};
-    if (rehearsed_only && request_flag(r, "queue_policies")) trial.queues = json_array();
-    bool check = !request_flag(r, rehearsed_only ? "order_only" : "skip_refused");
-    size_t refused = check ? rehearse(&trial, file, &reasons) : 0;
-    if (!refused && !plan_steps(&real, file, rehearsed_only && request_flag(r, "bindings_first"), &reasons))
-        refused = 1;
-    bool nothing_done = refused > 0 || rehearsed_only;
-    if (!nothing_done) refused = apply(&real, file, &reasons);
-    /* Every release of warrenctl recognises this exact sentence, and then continues with the next part. */
-    if (refused && check && !nothing_done) buf_printf(&reasons, "\nThe rest of the file was brought in.");
-    buf_put_u8(&reasons, 0);
-    if (trial.outcome_unknown || real.outcome_unknown)
-        answer_error(a, 503, "service_unavailable", (const char *)reasons.data);
-    else if (refused) answer_error(a, 400, "bad_request", (const char *)reasons.data);
-    else if (trial.queues) answer_json(a, json_pack("{s:O,s:O}", "left_out", left_out, "queues", trial.queues));
-    else if (rehearsed_only && json_array_size(left_out)) answer_json(a, json_pack("{s:O}", "left_out", left_out));
-    else answer_done(a, false);
-    import_steps_close(&real.steps);
-    json_decref(trial.queues);
-    json_decref(left_out);
-    buf_close(&reasons);
-}
-
-static void post(struct request *r, struct answer *a, struct slice vhost, bool rehearsed_only)
-{
-    struct err why = {0};
-    r->trusted |= caller_has(r, TAG_ADMINISTRATOR); /* as in RabbitMQ: into vhosts, too, where it has no permissions */
-    json_t *file = upload_read(r, &why);
-    if (!json_is_object(file)) answer_bad(a, "not_json: %s", why.text);
-    else if (!vhost.data || vhost_answer(r, vhost, a)) carry_out(r, a, file, vhost, rehearsed_only);
-    json_decref(file);
-}
-
-void api_definitions_post(struct request *r, struct answer *a)
-{
-    post(r, a, r->captures[0], false);
-}
-
-/* Whether all of it would be taken, and what would be left out as it is not there; changes nothing. */
-void api_definitions_check(struct request *r, struct answer *a)
-{
-    post(r, a, (struct slice){0}, true);
 }

@@ -23,6 +23,7 @@ static const struct {
     {"durable", TRUTH},   {"auto_delete", TRUTH},  {"internal", TRUTH},
     {"arguments", TABLE}, {"definition", TABLE},   {"priority", WHOLE_NUMBER},
     {"tags", WORDS},      {"metadata", TABLE},     {"owner", TEXT},
+    {"combine", TRUTH},
 };
 
 static bool is_text(const json_t *object, const char *name, const char *wanted)

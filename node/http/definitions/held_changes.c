@@ -108,7 +108,7 @@ static enum rule_result plan(struct api_client *client, void *arg, struct refusa
     if (examined.reply_code) result = rule_refuse_text(refusal, examined.reply_code, slice_str(examined.text));
     if (result == RULE_REFUSED && refusal->code == REFUSED_NOT_FOUND && binds_held_queue(t, c)) return RULE_DONE;
     if (result != RULE_DONE) return result;
-    c->exists = !examined.created;
+    c->exists = c->change.kind == CHANGE_QUEUE_ARGUMENTS ? c->plan.action == DECLARE_NOTHING : !examined.created;
     return c->change.kind == CHANGE_DECLARE_QUEUE && !c->exists ? check_queue_limits(&client->principal, c, refusal)
                                                                 : RULE_DONE;
 }
@@ -220,7 +220,7 @@ static void add_policy(struct held_changes *h, struct item_update *policy)
     struct refusal why;
     struct held *c = mem_alloc(sizeof *c);
     *c = (struct held){.vhost = policy->name.vhost, .policy = policy, .before = item_get(http, policy->name)};
-    if (!item_command(http, policy->name, json_incref(policy->value), &c->bytes, &c->plan.command, &why)) {
+    if (!item_update_command(http, policy->name, json_incref(policy->value), &c->bytes, &c->plan.command, &why)) {
         finish(h, c, &why);
     } else if (!registry_check_proposal(&c->plan.command, &checked)) {
         rule_refuse_text(&why, checked.reply_code, slice_str(checked.text));

@@ -16,7 +16,7 @@ struct held_changes;
 /* Returns an empty list that acts as the request's caller, and reports each change to `result`. */
 struct held_changes *held_changes_open(struct request *r, lanes_result *result, void *arg);
 
-/* Holds the declaration of a queue or a binding, or reports its refusal. The arguments are those of lanes_submit(). */
+/* Holds the declaration of a queue, its new arguments or a binding, or reports its refusal. The arguments are those of lanes_submit(). */
 void held_changes_add(struct held_changes *h, const char *what, struct slice name, struct slice vhost,
                       const struct change *change, struct buf arguments);
 

@@ -7,7 +7,7 @@
 #include "node/http/definitions/rehearsal.h"
 #include "node/http/state/shards.h"
 #include "router/json.h"
-#include "router/members.h"
+#include "router/policy.h"
 
 #define REFUSAL "the import could lose messages: " /* warrenctl recognises this text. */
 
@@ -53,7 +53,8 @@ static struct limits limits_of(struct rehearsal *r, struct slice vhost, const js
     struct queue_settings q;
     struct limits none = {0};
     memset(none.values, UINT8_MAX, sizeof none.values);
-    if (!rehearsal_queue_settings(r, vhost, json_text(queue, "name"), &q)) return none;
+    const struct queue_record *record = topology_queue(rehearsal_after(r), vhost, json_text(queue, "name"));
+    if (!record || !policy_queue_arguments(rehearsal_after(r), record, &q)) return none;
     return (struct limits){{(uint64_t)q.max_length, (uint64_t)q.max_length_bytes, (uint64_t)q.message_ttl_ms,
                             (uint64_t)q.expires_ms, (uint64_t)q.delivery_limit,
                             q.is_log ? (uint64_t)q.log_age_ms : UINT64_MAX},
@@ -73,7 +74,7 @@ static void declare_in_rehearsal(struct rehearsal *r, struct slice vhost, const 
 {
     struct buf arguments = {0};
     struct slice name = json_text(queue, "name");
-    if (name.size > TOPOLOGY_NAME_MAX || vhost.size > TOPOLOGY_NAME_MAX || rehearsal_has_queue(r, vhost, name)) return;
+    if (name.size > TOPOLOGY_NAME_MAX || vhost.size > TOPOLOGY_NAME_MAX || topology_queue(rehearsal_after(r), vhost, name)) return;
     if (table_of_json(&arguments, json_object_get(queue, "arguments"))) {
         struct change change = {.kind = CHANGE_DECLARE_QUEUE,
                                 .queue = {.name = name, .durable = true, .arguments = buf_slice(&arguments)}};
@@ -86,12 +87,11 @@ static void declare_in_rehearsal(struct rehearsal *r, struct slice vhost, const 
 static bool plan_binding_first(struct import_steps *steps, const struct import_subject *s, const json_t *queues,
                                struct buf *reason)
 {
-    struct rehearsal *r = rehearsal_open(s->http);
+    struct rehearsal *r = rehearsal_open(s->request);
     struct limits *before = mem_alloc((json_array_size(queues) + 1) * sizeof *before);
     const json_t *o, *lifted = NULL;
     *steps = (struct import_steps){.binds_first = true, .relays = json_object()};
     for (size_t i = 0; (o = json_array_get(queues, i)); i++) declare_in_rehearsal(r, vhost_of(s, o), o);
-    rehearsal_copy_policies(r);
     for (size_t i = 0; (o = json_array_get(queues, i)); i++) before[i] = limits_of(r, vhost_of(s, o), o);
     for (size_t i = 0; i < s->policies->count; i++) {
         const struct item_update *u = &s->policies->updates[i];
@@ -160,8 +160,8 @@ static void list_destinations(const struct import_subject *s, const json_t *docu
 
 static bool plan_large_file(struct import_steps *steps, const struct import_subject *s, struct buf *reason)
 {
-    json_t *existing = s->vhost.data ? definitions_of_vhost(s->http, s->vhost) : definitions_of_all(s->http);
-    json_t *changed = policy_batch_list_changes(s->policies, s->http), *vhosts = json_object(), *queues = json_array();
+    json_t *existing = s->vhost.data ? definitions_of_vhost(s->request->http, s->vhost) : definitions_of_all(s->request->http);
+    json_t *changed = policy_batch_list_changes(s->policies, s->request->http), *vhosts = json_object(), *queues = json_array();
     struct destinations d;
     destinations_init(&d, s->file, existing);
     destinations_add_rerouted(&d, existing, changed);
@@ -185,15 +185,13 @@ bool import_steps_plan(struct import_steps *steps, const struct import_subject *
         json_array_size(json_object_get(s->file, "queues")) + json_array_size(json_object_get(s->file, "bindings"));
     *steps = (struct import_steps){0};
     if (objects <= IMPORT_STEP_MAX || !s->policies->count) return true;
-    /* An outdated topology could hide a limit. Without a majority, the import itself will report the timeout. */
-    if (!node_confirm_topology(s->http->params.node)) return true;
-    return !policy_batch_needs_bindings(s->policies, s->http) || plan_large_file(steps, s, reason);
+    return !policy_batch_needs_bindings(s->policies, s->request->http) || plan_large_file(steps, s, reason);
 }
 
 bool import_steps_plan_parts(struct import_steps *steps, const struct import_subject *s, struct buf *reason)
 {
     *steps = (struct import_steps){0};
-    if (!node_confirm_topology(s->http->params.node)) {
+    if (!node_confirm_topology(s->request->http->params.node)) {
         buf_printf(reason, REFUSAL "the current limits are unknown; check that a majority of the nodes is running");
         return false;
     }

@@ -18,7 +18,7 @@ struct import_steps {
 
 /* What is to be imported. All is borrowed. */
 struct import_subject {
-    struct http *http;
+    struct request *request;
     const json_t *file;
     struct slice vhost;                  /* If its data is not NULL, all of the file belongs there. */
     const struct policy_batch *policies; /* those of the file */

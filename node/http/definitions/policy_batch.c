@@ -130,7 +130,7 @@ json_t *policy_batch_list_changes(const struct policy_batch *b, struct http *h)
     for (size_t i = 0; i < b->count; i++) {
         json_t *stored = item_get(h, b->updates[i].name);
         if (b->updates[i].name.kind == REGISTRY_POLICY && !json_equal(stored, b->updates[i].value)) {
-            json_array_append(values, b->updates[i].value);
+            if (b->updates[i].value) json_array_append(values, b->updates[i].value);
             if (stored) json_array_append(values, stored);
         }
         json_decref(stored);
@@ -193,20 +193,19 @@ void policy_batch_note_refused(struct policy_batch *b, struct slice vhost)
 }
 
 /* Fills in `why` of the changed policies that are invalid. Each is cleared again, so the work stays linear. */
-static void find_invalid(struct policy_batch *b, struct http *h)
+static void find_invalid(struct policy_batch *b, struct request *r)
 {
-    struct rehearsal *dry_run = rehearsal_open(h);
+    struct rehearsal *dry_run = NULL;
     for (struct item_update *u = b->updates; u < b->updates + b->count; u++) {
-        json_t *stored = item_get(h, u->name);
-        bool is_changed = !json_equal(stored, u->value);
+        json_t *stored = item_get(r->http, u->name);
+        bool is_changed = u->value && !json_equal(stored, u->value);
         json_decref(stored);
-        bool is_for_queues = !slice_is(json_text(u->value, "apply-to"), "exchanges");
-        if (is_changed && is_for_queues && !rehearsal_set(dry_run, u->name, json_incref(u->value), &u->why))
-            policy_batch_note_refused(b, u->name.vhost);
-        struct topology_command clear = registry_clear_command(u->name.kind, u->name.vhost, u->name.name, u->name.detail);
-        rehearsal_apply(dry_run, &clear);
+        if (!is_changed || slice_is(json_text(u->value, "apply-to"), "exchanges")) continue;
+        if (!dry_run) dry_run = rehearsal_open(r);
+        if (!rehearsal_set(dry_run, u->name, json_incref(u->value), &u->why)) policy_batch_note_refused(b, u->name.vhost);
+        rehearsal_set(dry_run, u->name, NULL, &(struct refusal){0});
     }
-    rehearsal_close(dry_run);
+    if (dry_run) rehearsal_close(dry_run);
 }
 
 static void refuse_vhost(struct policy_batch *b, struct slice vhost, lanes_result *result, void *arg)
@@ -226,9 +225,10 @@ static void refuse_vhost(struct policy_batch *b, struct slice vhost, lanes_resul
     b->count = kept;
 }
 
-void policy_batch_hold_back(struct policy_batch *b, struct http *h, lanes_result *result, void *arg)
+void policy_batch_hold_back(struct policy_batch *b, struct request *r, lanes_result *result, void *arg)
 {
-    find_invalid(b, h);
+    struct http *h = r->http;
+    find_invalid(b, r);
     if (b->refused_in) drop_unchanged(b, h, result, arg);
     for (void *at = json_object_iter(b->refused_in); at; at = json_object_iter_next(b->refused_in, at)) {
         struct slice vhost = slice_of(json_object_iter_key(at), json_object_iter_key_len(at));

@@ -16,7 +16,8 @@ struct policy_batch {
     json_t *refused_in; /* The keys are the vhosts in which a policy was refused; NULL: there is none. */
 };
 
-/* Adds a policy, or replaces an earlier one of that name. Takes over `value`, and borrows the slices of `name`. */
+/* Adds a policy, or replaces an earlier one of that name. Takes over `value`, and borrows the slices of `name`.
+ * A policy whose value is NULL is to be cleared. */
 void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *value);
 
 /* Notes that a policy for this vhost was refused before it could be added. */
@@ -24,7 +25,7 @@ void policy_batch_note_refused(struct policy_batch *b, struct slice vhost);
 
 /* An invalid policy may have been meant to exempt a queue from another one. So in a vhost that has queues and an
  * invalid policy for queues, this reports and removes the changed policies that have a limit but no destination. */
-void policy_batch_hold_back(struct policy_batch *b, struct http *h, lanes_result *result, void *arg);
+void policy_batch_hold_back(struct policy_batch *b, struct request *r, lanes_result *result, void *arg);
 
 /* Returns true if the batch is for a vhost that has queues already, and a new policy, an existing policy or a queue of
  * that vhost names a destination. The batch must then wait until the import has completed those (destinations.h). */

@@ -92,6 +92,7 @@ struct http {
     struct http_params params;
     const struct http_routes *routes;
     struct peers *peers;
+    pthread_mutex_t rehearsal_lock; /* see definitions/rehearsal.h */
     struct boot *boot;   /* NULL: no definitions to load */
     atomic_bool loading; /* it is still at it: clients would miss their queues */
     struct certificates *certificates;

@@ -16,6 +16,7 @@
 #include "router/json.h"
 #include "router/link_owner.h"
 #include "router/members.h"
+#include "router/policy.h"
 
 /* --- reading --- */
 
@@ -162,10 +163,12 @@ static const char *link_key_of_1_3(const json_t *value)
     return NULL;
 }
 
-/* Any node can be chosen to run a link, and an older one would reject the definition and leave the link down. */
-static bool check_link_level(struct http *h, struct item_name n, const json_t *value, struct refusal *why)
+/* Any node can be chosen to run a link, and an older one would reject the definition and leave the link down. It would take a
+ * combining policy for an ordinary one. */
+static bool check_level(struct http *h, struct item_name n, const json_t *value, struct refusal *why)
 {
     const char *key = n.kind == REGISTRY_PARAMETER && link_is_component(n.name) ? link_key_of_1_3(value) : NULL;
+    if (n.kind == REGISTRY_POLICY && json_object_get(value, POLICY_COMBINE_KEY)) key = POLICY_COMBINE_KEY;
     if (!key || cluster_level(h) >= LEVEL_OF_VERSION_1_3) return true;
     *why = (struct refusal){.code = 400};
     snprintf(why->text, sizeof why->text, "the key '%s' requires feature level %d; start and upgrade all nodes first", key,
@@ -197,7 +200,7 @@ bool item_command(struct http *h, struct item_name n, json_t *value, struct buf 
     struct err err;
     char *text = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
     bool json = text && registry_canonical(slice_str(text), canonical, &err);
-    bool ok = json && check_parameter(h, n, buf_slice(canonical), why) && check_link_level(h, n, value, why);
+    bool ok = json && check_parameter(h, n, buf_slice(canonical), why) && check_level(h, n, value, why);
     *c = registry_set_command(n.kind, n.vhost, n.name, n.detail, buf_slice(canonical));
     if (!json) {
         *why = (struct refusal){.code = 400};
@@ -206,6 +209,13 @@ bool item_command(struct http *h, struct item_name n, json_t *value, struct buf 
     free(text);
     json_decref(value);
     return ok;
+}
+
+bool item_update_command(struct http *h, struct item_name n, json_t *value, struct buf *canonical, struct topology_command *c,
+                         struct refusal *why)
+{
+    *c = registry_clear_command(n.kind, n.vhost, n.name, n.detail);
+    return !value || item_command(h, n, value, canonical, c, why);
 }
 
 /* A vhost may hold so much in policies and parameters, however short memory is. */
@@ -285,7 +295,7 @@ void items_set_together(struct request *r, struct item_update *updates, size_t c
         struct item_update *u = &updates[i];
         struct buf canonical = {0};
         u->why = (struct refusal){0};
-        if (item_command(r->http, u->name, u->value, &canonical, &commands[proposed], &u->why) &&
+        if (item_update_command(r->http, u->name, u->value, &canonical, &commands[proposed], &u->why) &&
             admit(r, u->name, &commands[proposed], &u->why))
             proposals[proposed++] = (struct proposal){u, canonical, item_get(r->http, u->name)};
         else buf_close(&canonical);
@@ -333,11 +343,16 @@ bool item_set(struct request *r, struct item_name n, json_t *value, struct answe
     return false;
 }
 
+bool item_clear_quietly(struct request *r, struct item_name n, struct refusal *why)
+{
+    struct topology_command c = registry_clear_command(n.kind, n.vhost, n.name, n.detail);
+    return change_item(r, n, &c, why);
+}
+
 bool item_clear(struct request *r, struct item_name n, struct answer *a)
 {
     struct refusal why;
-    struct topology_command c = registry_clear_command(n.kind, n.vhost, n.name, n.detail);
-    if (change_item(r, n, &c, &why)) return true;
+    if (item_clear_quietly(r, n, &why)) return true;
     answer_change(a, &why);
     return false;
 }

@@ -24,10 +24,11 @@ bool item_clear(struct request *r, struct item_name name, struct answer *a);
 bool item_change(struct request *r, const struct topology_command *c, struct answer *a);
 /* The same without an answer: the reason is put into `why`. For many changes at once. */
 bool item_set_quietly(struct request *r, struct item_name name, json_t *value, struct refusal *why);
+bool item_clear_quietly(struct request *r, struct item_name name, struct refusal *why);
 
 struct item_update {
     struct item_name name;
-    json_t *value;
+    json_t *value;      /* NULL: the item is to be cleared. */
     struct refusal why; /* The result. Its code is 0 on success. */
 };
 
@@ -37,6 +38,9 @@ void items_set_together(struct request *r, struct item_update *updates, size_t c
 /* What item_set() would propose, with its value in `canonical`; false: it is refused whatever is there. */
 bool item_command(struct http *h, struct item_name name, json_t *value, struct buf *canonical,
                   struct topology_command *command, struct refusal *why);
+/* The same for the value of a struct item_update. */
+bool item_update_command(struct http *h, struct item_name name, json_t *value, struct buf *canonical,
+                         struct topology_command *command, struct refusal *why);
 /* Sets, and answers 201 or 204. */
 void item_put(struct request *r, struct item_name name, json_t *value, struct answer *a);
 void item_delete(struct request *r, struct item_name name, struct answer *a); /* 204, or 404 */
