@@ -64,6 +64,7 @@ FAMILIES = {
     "backup.backup": "backup",
     "backup.restore": "restore",
     "topology.definitions": "export_definitions import_definitions",
+    "topology.plan": "apply plan",
     "server.crypto": "decode decrypt_conf_value encode encrypt_conf_value list_ciphers list_hashes",
     "cluster.flags": (
         "check_if_any_deprecated_features_are_used check_if_cluster_has_classic_queue_mirroring_policy "
@@ -127,7 +128,7 @@ DRY_RUN_ON_NODE = frozenset((
     "set_topic_permissions set_user_limits set_user_tags set_vhost_limits set_vhost_tags trace_off trace_on update_vhost_metadata").split())
 # These change nothing, and neither do the commands that begin with READ_ONLY_PREFIXES, so they run as usual with --dry-run.
 READ_ONLY = frozenset((
-    "alarms authenticate_user cluster_status environment explain federation_status listeners ping quorum_status shovel_status "
+    "alarms authenticate_user cluster_status environment explain federation_status listeners ping plan quorum_status shovel_status "
     "status stream_status").split())
 READ_ONLY_PREFIXES = ("await_", "check_", "is_", "list_")
 # Which argument of a command is the name of a node.

@@ -34,5 +34,6 @@ def run(call: Call) -> typing.Any:
     if call.api.find(f"{DRY_RUN}/cluster-name") is None:    # The command would take the node's 404 for a missing object.
         raise Failure(f"the node at {call.url} has no dry runs, which need Warren 1.3.0. Nothing was checked or changed")
     call.api.is_dry_run = True
-    call.command.run(call)      # Its result would say that the change was made.
-    return Report(f"The command would succeed. {UNCHANGED}", {"result": "ok", "dry_run": True})
+    result = call.command.run(call)
+    effects = result if isinstance(result, Report) else Report("", {})      # A Message would say that the change was made.
+    return Report(f"{effects.text}\n\nThe command would succeed. {UNCHANGED}".lstrip(), {"result": "ok", "dry_run": True, **effects.data})

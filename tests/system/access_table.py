@@ -173,6 +173,7 @@ COMMANDS = [
     placement report search_messages server_version shovel_status status tls_versions""".split()]
 # The other commands that ask a node. They change something, wait, write files, or are not supported. The rows of their routes cover them.
 OTHER_COMMANDS = """
+    apply plan
     abort_kafka_transaction activate_free_disk_space_monitoring activate_stream_consumer add_member add_replica add_super_stream add_user
     add_vhost archive authenticate_user await_online_nodes await_online_quorum_plus_one await_online_synchronized_mirror await_settled
     await_startup backup cancel_sync_queue change_cluster_node_type change_password check_port_connectivity clear_global_parameter

@@ -219,7 +219,7 @@ def test_policies_and_parameters():
 
 
 def test_definitions():
-    """definitions are exported, compared, imported into another cluster, from standard input too, large in parts"""
+    """definitions are exported, compared, imported into another cluster, from standard input too"""
     with kit.cluster() as cluster, kit.cluster(nodes=1) as other, tempfile.TemporaryDirectory() as directory:
         here, there = Tools(cluster), Tools(other)
         here.ctl("add_vhost", "shop")
@@ -231,11 +231,11 @@ def test_definitions():
         path = os.path.join(directory, "definitions.json")
         here.ctl("export_definitions", path)
         text = there.ctl("import_definitions", "--dry-run", path)
-        assert "new     queues: shop orders" in text and "new     users: app" in text, f"the difference: {text}"
+        assert "+ queue 'orders' in vhost 'shop'" in text and "+ user 'app'" in text, f"the difference: {text}"
         assert there.rows("list_queues", "-p", "shop") == [], "a dry run makes nothing"
         faulty = {"queues": [{"name": f"q{at}", "vhost": "/", "durable": True, "arguments": {}} for at in range(600)]
                   + [{"name": "amq.bad", "vhost": "/", "durable": True, "arguments": {}}]}
-        for words in (("--dry-run",), ()):  # the second one would go in parts
+        for words in (("--dry-run",), ()):
             said = there.ctl("import_definitions", *words, text=json.dumps(faulty), code=69)
             assert "amq.bad" in said, f"import_definitions {words} of a faulty document says {said}"
         assert there.rows("list_queues") == [], "a faulty document makes nothing"
@@ -264,8 +264,8 @@ def test_definitions():
                                  "routing_key": "k", "arguments": {}} for name in ("last", "amq.direct")]
         for words in ((), ("--skip-refused",)):
             said = there.ctl("import_definitions", *words, text=json.dumps(exported), code=69)
-            assert "exchange last: this exchange type is not supported" in said and "rest of the file was brought in" in said, \
-                f"{words} says {said}"
+            assert "exchange last: this exchange type is not supported" in said, f"{words} says {said}"
+            assert words or "rest of the file was brought in" in said, said     # With the option, that is what was asked for.
             assert len(there.rows("list_queues")) == 2200, "queues of a large document with an exchange of a plugin"
             assert [row["source_name"] for row in there.rows("list_bindings") if row["source_name"]] == ["amq.direct"], \
                 "bindings of a large document with an exchange of a plugin"

@@ -62,6 +62,7 @@ def test_checks_and_changes_nothing(node):
     for words in lines_of(REFUSED):
         rehearsed = run(url, *words, "--dry-run")
         assert rehearsed[0] and rehearsed == run(url, *words), words
+    assert "2 messages discarded (max-length)" in run(url, "set_operator_policy", "p", "full", '{"max-length":1}', "--dry-run")[1]
     assert {words[0] for words in lines_of(ACCEPTED)} == commands.DRY_RUN_ON_NODE
     for words in lines_of(ACCEPTED):
         before = state()

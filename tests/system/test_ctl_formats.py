@@ -18,7 +18,6 @@ from ctl.access import users  # noqa: E402
 from ctl.cli import formatters, options, values  # noqa: E402
 from ctl.node import service  # noqa: E402
 from ctl.server import crypto  # noqa: E402
-from ctl.topology import definitions  # noqa: E402
 from ctl.client.api import path_of, split_url  # noqa: E402
 from ctl.cli.call import Call  # noqa: E402
 from ctl.cli.outcome import BadUsage, Failure, Refused  # noqa: E402
@@ -175,19 +174,6 @@ def test_encryption():
         made = tool("-q", "encode", "x", "y", "--cipher", cipher, "--hash", "sha512", "--iterations", "7")[0].strip()
         assert tool("-q", "decode", made, "y", "--cipher", cipher, "--hash", "sha512", "--iterations",
                     "7")[0].strip() == '<<"x">>', cipher
-
-
-def test_difference():
-    """a dry run of an import tells what is new and what changes, and keeps hashes to itself"""
-    there = {"users": [{"name": "a", "tags": ["x"], "password_hash": "h"}],
-             "queues": [{"name": "q", "vhost": "/", "durable": True}]}
-    wanted = {"users": [{"name": "a", "tags": "x", "password_hash": "other"}],
-              "queues": [{"name": "q", "vhost": "/", "durable": True}, {"name": "r", "vhost": "/"}]}
-    text = definitions.difference_text(definitions.difference_of(there, wanted))
-    assert text.splitlines() == ["changed users: \"a\"".replace('"', ""),
-                                 "        password_hash: (hidden) -> (hidden)",
-                                 "new     queues: / r"], "the difference"
-    assert definitions.difference_text(definitions.difference_of(there, there)) == "nothing would change", "no difference"
 
 
 class Answers:

@@ -347,8 +347,6 @@ def test_definitions():
             assert identities(kind, mine) == identities(kind, exported), kind
         code, out, complaint = both.ours(["rabbitmqctl", "-q", "import_definitions"], text=exported)
         assert (code, out.strip()) == (0, "Definitions were imported"), f"our import: {complaint}"
-        code, out, complaint = both.ours(["rabbitmqctl", "-q", "import_definitions", "--dry-run"], text=mine)
-        assert (code, out.strip()) == (0, "nothing would change"), f"our comparison: {complaint}"
         connection.close()
 
 

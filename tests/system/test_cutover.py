@@ -13,19 +13,22 @@ from manual_pages import commands
 from migrate_kit import EVERYTHING, PASSWORD, QUORUM, STREAM, send
 from places import ROOT
 
+from ctl.access.users import hash_of
+from ctl.client.api import Api
 from ctl.cutover import shovels
 from ctl.cutover.checks import Facts, plan_of
 from ctl.cutover.mover import Mover
 from ctl.cutover.steps import pause_conflicts
 from ctl.cutover.streams import translate
 from ctl.cutover.topology import compare
-from ctl.migrate.migrate_brokers import Rabbit
+from ctl.migrate.migrate_brokers import Broker, Rabbit
 from ctl.migrate.migrate_scheduled import destinations
 from ctl.topology.definitions import ORDER
 
 Q = ("/", "q")
 CLIENT = {"name": "c", "vhost": "/", "user": "app", "protocol": "AMQP 0-9-1"}
 DELAY_S = 20
+RABBIT = Rabbit(None, None, [], None)
 
 
 def queue(name="q", **members):
@@ -87,8 +90,8 @@ def test_unknown_lengths():
 def test_limits_of_a_round_trip():
     """What an earlier cut-over has done to a vhost's limits is no difference between the brokers"""
     def compared(*values):
-        document, findings = compare(*({**dict.fromkeys(ORDER, []), "parameters": [
-            {"vhost": "/", "component": "vhost-limits", "name": "limits", "value": value}]} for value in values), "Warren")
+        document, findings = compare(RABBIT, Broker("Warren", None, None), *({**dict.fromkeys(ORDER, []), "parameters": [
+            {"vhost": "/", "component": "vhost-limits", "name": "limits", "value": value}]} for value in values))
         return len(document["parameters"]), len(findings)
 
     sealed = {"max-connections": 0}
@@ -96,16 +99,22 @@ def test_limits_of_a_round_trip():
         [(0, 0), (1, 0), (1, 1)]
 
 
-def test_definitions():
-    """The source's policies win, the target's passwords stay, and a queue with other properties is a conflict"""
-    def document(value):
-        return {**dict.fromkeys(ORDER, []), "vhosts": [{"name": "/"}], "users": [{"name": "app", "password_hash": str(value)}],
-                "policies": [{"vhost": "/", "name": "p", "pattern": "", "definition": {"max-length": value}}],
-                "queues": [queue(durable=True, auto_delete=False, arguments={"x-max-priority": value})]}
+def test_definitions(node):
+    """In both directions, the source's policies win, the target's passwords stay, and a queue with other properties is a conflict"""
+    def document(value, implied):
+        return {**dict.fromkeys(ORDER, []), "vhosts": [{"name": "/"}],
+                "users": [{"name": "app", "password_hash": hash_of(str(value)), "tags": []}],
+                "policies": [{"vhost": "/", "name": "p", "pattern": "", "definition": {"max-length": value}},
+                             {"vhost": "/", "name": "same", "pattern": "x", "definition": {"max-length": 1}, **implied.get("policy", {})}],
+                "queues": [{"vhost": "/", "name": name, "durable": True, "auto_delete": False, "arguments": arguments}
+                           for name, arguments in (("q", {"x-max-priority": value}), ("same", implied.get("queue", {})))]}
 
-    imported, findings = compare(document(1), document(2), "Warren")
-    assert {kind for kind in ORDER if imported[kind]} == {"policies"}
-    assert [one.severity for one in findings] == ["conflict", "note", "note"]
+    warren = Broker("Warren", Api(f"http://{node.host}:{node.http_port}", "guest", "guest", kit.PATIENCE), None)
+    theirs, ours = document(1, {"queue": {"x-queue-type": "quorum", "x-queue-version": 2}}), document(2, {"policy": {"priority": 0}})
+    warren.api.post("/api/definitions", ours)
+    for imported, findings in (compare(RABBIT, warren, theirs, ours), compare(warren, RABBIT, ours, theirs)):
+        assert [(kind, entry["name"]) for kind in ORDER for entry in imported[kind]] == [("policies", "p")]
+        assert [one.severity for one in findings] == ["conflict", "note", "note"]
 
 
 def test_destinations_of_scheduled_messages():

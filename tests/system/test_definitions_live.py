@@ -64,32 +64,25 @@ def test_an_import_loses_no_message():
     import_over_messages(lambda cluster, document: Api(cluster.nodes[0]).post("/definitions", document, 204), 400)
 
 
-def test_an_import_in_parts_loses_no_message():
-    """the same when warrenctl sends a large file in several requests"""
-    import_over_messages(lambda cluster, document: Tools(cluster).ctl("import_definitions", text=json.dumps(document)), 600)
-
-
 def test_an_interrupted_import_loses_no_message():
-    """policies and shovels are left out if a limit has kept their queues out, also when the file is sent in parts"""
+    """policies and shovels are left out if a limit has kept their queues out"""
     shovel = {"src-uri": "amqp://", "src-queue": "shovelled", "dest-uri": "amqp://", "dest-exchange": "amq.fanout"}
     document = {"parameters": [{"vhost": "/", "component": "shovel", "name": "shovel", "value": shovel}],
                 "policies": [policy("dying", "^dying$", {"max-length": 0, "dead-letter-exchange": "amq.fanout"})],
                 "queues": [{"vhost": "/", "name": "arrived"}], "bindings": [binding("amq.fanout", "arrived")]}
-    large = {**document, "queues": document["queues"] + [{"vhost": "/", "name": "dying"}] * 600}
     with kit.cluster(nodes=1, settings={"cluster_queue_limit": 2}) as cluster, kit.connected(cluster.nodes[0]) as connection:
         api = Api(cluster.nodes[0])
         for queue in ("dying", "shovelled"):
             kit.declare(connection, queue)
-        reason = api.post("/definitions", document, 400).json["reason"]
+        reason = api.post("/definitions?skip_refused=true", document, 400).json["reason"]
         for options in ((), ("--skip-refused",)):
-            Tools(cluster).ctl("import_definitions", *options, text=json.dumps(large), code=69)
+            Tools(cluster).ctl("import_definitions", *options, text=json.dumps(document), code=69)
         assert "policy dying: not imported" in reason, f"the reply is {reason}"
         assert (api.get("/policies"), api.get("/parameters/shovel")) == ([], []), "policies and shovels"
 
 
-@pytest.mark.parametrize("padding", (0, 600))
-def test_a_new_queue_is_complete_before_it_is_fed(padding):
-    """a queue appears after its dead-letter binding and its policy, also when the file is sent in parts"""
+def test_a_new_queue_is_complete_before_it_is_fed():
+    """a queue appears after its dead-letter binding and its policy"""
     with kit.cluster(nodes=1, settings={"shards": 1}) as cluster, kit.connected(cluster.nodes[0]) as connection:
         Api(cluster.nodes[0]).post("/definitions", {
             "queues": [{"vhost": "/", "name": "events"}],
@@ -97,7 +90,7 @@ def test_a_new_queue_is_complete_before_it_is_fed(padding):
             + [{**binding("amq.direct", "amq.fanout"), "destination_type": "exchange"}]}, 204)
         Tools(cluster).ctl("import_definitions", text=json.dumps({
             "policies": [policy("limit", "^work$", {"max-length": 1, "dead-letter-exchange": "amq.direct"})],
-            "queues": [{"vhost": "/", "name": name} for name in ("work", "dead", *["events"] * padding)],
+            "queues": [{"vhost": "/", "name": name} for name in ("work", "dead")],
             "bindings": [binding("amq.topic", "work"), binding("amq.fanout", "dead")]}))
         events = [event.properties["headers"] for event in kit.consume(connection, "events", 3)]
         times = {event["name"]: event["timestamp_in_ms"] for event in events}
@@ -121,8 +114,7 @@ def test_a_skipped_policy_holds_back_the_others(node, mistake):
         assert kit.declare(connection, "orders", passive=True).fields["message_count"] == MESSAGES
 
 
-@pytest.mark.parametrize("padding", (0, 600))
-def test_nothing_feeds_a_skipped_queue(padding):
+def test_nothing_feeds_a_skipped_queue():
     """the policies, and only the shovels that would reach it, are left out"""
     shovels = [{"vhost": "/", "component": "shovel", "name": name,
                 "value": {"src-uri": "amqp://", "src-queue": "work", "dest-uri": "amqp://", "dest-exchange": name}}
@@ -132,17 +124,17 @@ def test_nothing_feeds_a_skipped_queue(padding):
         kit.declare(connection, "work")
         Tools(cluster).ctl("import_definitions", "--skip-refused", code=69, text=json.dumps({
             "parameters": shovels, "policies": [policy("limit", "^work$", {"max-length": 0, "dead-letter-exchange": "amq.fanout"})],
-            "queues": [{"vhost": "/", "name": "dead", "arguments": {"x-max-length": "many"}}, *[{"vhost": "/", "name": "work"}] * padding],
+            "queues": [{"vhost": "/", "name": "dead", "arguments": {"x-max-length": "many"}}],
             "bindings": [binding("amq.fanout", "dead")]}))
         assert (api.get("/policies"), [shovel["name"] for shovel in api.get("/parameters/shovel")]) == ([], ["amq.topic"])
 
 
-@pytest.mark.parametrize("exchange, padding", (("amq.fanout", 0), ("", 0), ("amq.fanout", 600)))
-def test_a_new_dead_letter_queue_never_has_the_old_policy(exchange, padding):
+@pytest.mark.parametrize("exchange", ("amq.fanout", ""))
+def test_a_new_dead_letter_queue_never_has_the_old_policy(exchange):
     """every dead letter that reaches it during the import stays, although the old policy would drop it"""
     dying = {"max-length": 0, "dead-letter-exchange": exchange, "dead-letter-routing-key": "dead"}
     document = {"policies": [policy("work", "^work$", dying), policy("dead", "^dead$", {"max-length": 10 ** 9})],
-                "queues": [{"vhost": "/", "name": name} for name in ("dead", *["work"] * padding)],
+                "queues": [{"vhost": "/", "name": "dead"}],
                 "bindings": [binding("amq.fanout", "dead")]}
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection, concurrent.futures.ThreadPoolExecutor() as pool:
         node = cluster.nodes[0]
@@ -181,9 +173,9 @@ def test_a_large_import_takes_effect_in_one_step(policies, bindings):
         assert kit.queue_facts(node, "dead")["ledger"]["removed"] == 0
 
 
-@pytest.mark.parametrize("padding, body_max", ((0, 10 ** 7), (1500, 10 ** 7), (1500, 10 ** 5)))
+@pytest.mark.parametrize("padding, body_max", ((0, 10 ** 7), (1500, 10 ** 5)))
 def test_a_new_limit_waits_for_the_bindings_of_an_argument(padding, body_max):
-    """the policy names no dead-letter exchange itself; the bindings need not fit into one request"""
+    """the policy names no dead-letter exchange itself; the file may exceed the limit of other requests"""
     with kit.cluster(nodes=1, settings={"management.http.max_body_size": body_max}) as cluster, \
             kit.connected(cluster.nodes[0]) as connection:
         node = cluster.nodes[0]
@@ -196,21 +188,19 @@ def test_a_new_limit_waits_for_the_bindings_of_an_argument(padding, body_max):
         kit.wait_for("the dead letters", lambda: kit.queue_facts(node, "dead")["messages"] == MESSAGES)
 
 
-@pytest.mark.parametrize("bindings, body_max", (pytest.param(4100, 10 ** 7, marks=pytest.mark.extended), (700, 70_000)))
-def test_a_step_that_is_too_large_is_refused_or_split(bindings, body_max):
+@pytest.mark.extended
+def test_a_step_that_is_too_large_is_refused_or_split():
     """an import that lifts the limit of a dead-letter queue changes nothing, and succeeds once that policy is set"""
     lifted = policy("dead", "^dead$", {"max-length": MESSAGES}, 1)
     document = {"vhosts": [{"name": "new"}], "queues": [{"vhost": "/", "name": "dead"}],
                 "policies": [policy("work", "^work$", {"max-length": 0, "dead-letter-exchange": "amq.direct"}), lifted],
-                "bindings": [{**binding("amq.direct", "dead"), "routing_key": key} for key in (*map(str, range(bindings)), "work")]}
-    with kit.cluster(nodes=1, settings={"management.http.max_body_size": body_max}) as cluster, \
-            kit.connected(cluster.nodes[0]) as connection:
+                "bindings": [{**binding("amq.direct", "dead"), "routing_key": key} for key in (*map(str, range(4100)), "work")]}
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
         node, api = cluster.nodes[0], Api(cluster.nodes[0])
         api.post("/definitions", {"policies": [policy("small", "^dead", {"max-length": 1})]}, 204)
         kit.declare(connection, "work")
         kit.publish(connection, "work", kit.numbered(MESSAGES))
-        if body_max > len(json.dumps(document)):
-            assert "limits of queue 'dead'" in api.post("/definitions?skip_refused=true", document, 400).json["reason"]
+        assert "limits of queue 'dead'" in api.post("/definitions?skip_refused=true", document, 400).json["reason"]
         Tools(cluster).ctl("import_definitions", "--skip-refused", text=json.dumps(document), code=69)
         assert [len(api.get("/definitions")[kind]) for kind in document] == [1, 1, 1, 0]
         api.post("/definitions", {"policies": [lifted]}, 204)
@@ -220,8 +210,7 @@ def test_a_step_that_is_too_large_is_refused_or_split(bindings, body_max):
         Tools(cluster).ctl("import_definitions", text=json.dumps(document))
 
 
-@pytest.mark.parametrize("padding", (0, 600))
-def test_a_binding_replaces_an_alternate_exchange(padding):
+def test_a_binding_replaces_an_alternate_exchange():
     """every message has one of the two routes"""
     def route(pattern, source, copies=1):
         return {"policies": [policy("alternate", pattern, {"alternate-exchange": "amq.fanout"})],
@@ -231,7 +220,7 @@ def test_a_binding_replaces_an_alternate_exchange(padding):
     with kit.cluster(nodes=1) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
         api = Api(cluster.nodes[0])
         api.post("/definitions", route("^amq.direct$", "amq.fanout"), 204)
-        importing = pool.submit(Tools(cluster).ctl, "import_definitions", text=json.dumps(route("^other$", "amq.direct", 400 + padding)))
+        importing = pool.submit(Tools(cluster).ctl, "import_definitions", text=json.dumps(route("^other$", "amq.direct", 400)))
         while concurrent.futures.wait([importing], 0.005).not_done:
             assert api.post("/exchanges/%2F/amq.direct/publish", message, 200).json["routed"]
         importing.result()

@@ -95,9 +95,10 @@ def test_what_is_not_there_stops_nothing():
         path = pathlib.Path(os.environ["TMPDIR"], "definitions.json")
         path.write_text(json.dumps(file))
         told = subprocess.run([places.ROOT / "ha/warrenctl", "--dir", cluster.dir, "-q", "import_definitions", "--dry-run", path],
-                              capture_output=True, text=True, check=True).stdout.splitlines()
-        assert [line.split(":")[0] for line in told] == ["new     parameters", "new     queues", "new     queues",
-                                                         "left out exchanges", "left out bindings", "new     bindings"], "a dry run"
+                              capture_output=True, text=True, check=False)
+        assert sorted(line.split()[1] for line in told.stdout.splitlines() if line.startswith("  +")) == [
+            "binding", "queue", "queue", "shovel"], told
+        assert told.returncode == 69 and "Not supported by Warren:\n  exchange 'last'" in told.stdout, told
         reason = api.post("/definitions", file, expect=400).json["reason"]
         for words in ("exchange last: this exchange type is not supported", "The rest of the file was brought in"):
             assert words in reason, f"{words} is not in {reason}"

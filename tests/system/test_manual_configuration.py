@@ -56,3 +56,9 @@ def test_metrics_reference() -> None:
     assert exported ^ {(m.name, m.type, m.help) for m in listed if not of_links.match(m.name)} == set(), "metrics that differ"
     for name, labels in re.findall(r"^(warren_\w+)(\{.*\})? ", each, re.MULTILINE):
         assert [label for label in re.findall(r'(\w+)="', labels) if label != "le"] == check.metrics.labels_of(name), name
+
+
+def test_definitions_as_code() -> None:
+    """An export has an empty plan, and the pipeline's commands run"""
+    page = "docs/operate/definitions.md"
+    assert run_pages({page: {}}, before={page: start_cluster()}).count("No changes") == 2

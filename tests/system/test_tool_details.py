@@ -66,7 +66,7 @@ def test_parameter_passwords() -> None:
 
 
 def test_import_and_the_importing_user() -> None:
-    """--keep-login protects the importing user; without it a large import warns, and changes that user last"""
+    """--keep-login protects the importing user; without it an import warns, and is completed"""
     with kit.cluster(1, settings=SMALL) as cluster:
         tools, node = Tools(cluster), cluster.nodes[0]
         Api(node).put("/users/admin", {"password": "new", "tags": "administrator"})

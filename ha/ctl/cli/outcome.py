@@ -1,6 +1,7 @@
 """How a command may end: the exit codes of RabbitMQ's tools (BSD's sysexits), and the exceptions that carry them."""
 
 OK = 0
+CHANGES = 2         # a plan has found differences, as with terraform plan -detailed-exitcode
 PARTIAL = 3         # it has done what could be done, and says what it has skipped
 USAGE = 64          # the command line is wrong
 DATA = 65           # what it was given is wrong: a file, a name that is not there
@@ -47,6 +48,6 @@ class TimedOut(Failure):
 class Refused(Failure):
     """The node answered with an HTTP status that is not a success."""
 
-    def __init__(self, status, reason, method, path):
+    def __init__(self, status, reason, method, path, body=b""):
         super().__init__(reason)
-        self.status, self.method, self.path = status, method, path
+        self.status, self.method, self.path, self.body = status, method, path, body

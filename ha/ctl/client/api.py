@@ -128,7 +128,7 @@ class Api:
         status, answer = self.exchange(method, path, body, headers)
         if 200 <= status < 300:
             return escape.marked(json.loads(answer)) if answer.strip() else None
-        raise Refused(status, self._reason(status, answer, method, path), method, path)
+        raise Refused(status, self._reason(status, answer, method, path), method, path, bytes(answer))
 
     def post_for_bytes(self, path, body):
         """Returns the undecoded body of a success; raises Refused otherwise."""

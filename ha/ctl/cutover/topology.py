@@ -8,13 +8,15 @@ from ..cli.call import Call
 from ..cli.outcome import Failure
 from ..client.queue_names import is_parking_queue
 from ..migrate import migrate_definitions
-from ..migrate.migrate_brokers import Broker, Item, Key, Rabbit, key_of, named
-from ..migrate.migrate_entries import Entry
+from ..migrate.migrate_brokers import MQTT_QUEUES, Broker, Item, Key, Rabbit, key_of, named
 from ..migrate.migrate_findings import CONFLICT, NOTE, Finding, about, risk
 from ..topology import definitions
 from . import behaviour, link_plan
 
 REPLACED = ("permissions", "topic_permissions", "policies", "parameters")
+# Brokers add these by themselves, so the two sides of one queue can differ in them.
+IMPLIED_ARGUMENTS = ("x-queue-type", "x-queue-version", "x-queue-leader-locator", "x-rabbitmq-defaults")
+Identity = tuple[str, tuple[str, ...]]      # the section, and definitions.identity()
 
 
 class Difference(typing.NamedTuple):
@@ -31,31 +33,83 @@ def _meant(items: list[Item]) -> typing.Iterator[Item]:
             yield {**item, "value": limits}
 
 
-def compare(wanted: Item, present: Item, target: str) -> Difference:
-    """`wanted` has the source's definitions, and `present` those of the broker with the title `target`."""
+def _entries(document: Item) -> dict[Identity, Item]:
+    return {(kind, definitions.identity(kind, item)): item for kind in definitions.ORDER for item in _meant(document.get(kind) or [])}
+
+
+def _label(kind: str, item: Item) -> str:
+    noun = "policy" if kind == "policies" else kind[:-1].replace("_", " ")
+    if kind == "bindings":
+        return (f"binding '{item['routing_key']}' from '{item['source']}' to {item['destination_type']} "
+                f"{named((item['vhost'], item['destination']))}")
+    if kind in ("permissions", "topic_permissions"):
+        exchange = f"exchange '{item['exchange']}' and " if "exchange" in item else ""
+        return f"{noun} of {exchange}user {named((item['vhost'], item['user']))}"
+    noun = item.get("component", noun).replace("_", " ")
+    return f"{noun} '{item['name']}'" if "vhost" not in item else f"{noun} {named(key_of(item))}"
+
+
+def _tolerant(kind: str, rabbit: Item, warren: Item) -> Item:
+    """Returns RabbitMQ's entry with Warren's values wherever a cut-over lets them differ."""
+    if kind not in ("queues", "exchanges"):
+        return rabbit
+    theirs, ours = rabbit.get("arguments") or {}, warren.get("arguments") or {}
+    # Each broker declares a session's queue in its own way, and a federation link replaces its exchange when it connects.
+    if rabbit["name"].startswith(MQTT_QUEUES) if kind == "queues" else "x-internal-purpose" in theirs:
+        return warren
+    arguments = {**{key: value for key, value in theirs.items() if key not in IMPLIED_ARGUMENTS and value not in (None, "undefined")},
+                 **{key: value for key, value in ours.items() if key in IMPLIED_ARGUMENTS or value in (None, "undefined")}}
+    if (theirs.get("x-queue-type") == "stream") != (ours.get("x-queue-type") == "stream"):
+        arguments["x-queue-type"] = theirs.get("x-queue-type", "classic")
+    return {**{key: value for key, value in rabbit.items() if key != "type" or kind != "queues"}, "arguments": arguments}
+
+
+def _differing(warren: Broker, of_rabbit: dict[Identity, Item], of_warren: dict[Identity, Item]) -> dict[Identity, str]:
+    """Returns the entries that both brokers have with other values, and how they differ. RabbitMQ cannot compare, so Warren plans
+    an import of RabbitMQ's entries in both directions."""
+    document: Item = {kind: [] for kind in definitions.ORDER}
+    found = {}
+    for key in (key for key in of_rabbit if key in of_warren and key[0] != "bindings"):
+        entry = _tolerant(key[0], of_rabbit[key], of_warren[key])
+        if entry.get("component") == "vhost-limits" and entry["value"] != of_warren[key]["value"]:
+            found[key] = "limits"       # An import would not miss those that only Warren has.
+        elif entry != of_warren[key]:
+            document[key[0]].append(entry)
+    plan = definitions.plan_import(warren.api, document) if definitions.total_of(document) else {}
+    for item in (item for name in ("changes", "kept", "refused") for item in plan.get(name, [])):
+        found[definitions.key_in_plan(item)] = item.get("reason", "")
+    if plan.get("refused"):     # That list can be incomplete, and a refused entry must not pass for an equal one.
+        found.update({(kind, definitions.identity(kind, entry)): "" for kind in REPLACED for entry in document[kind]})
+    return found
+
+
+def compare(source: Broker, target: Broker, wanted: Item, present: Item) -> Difference:
+    """`wanted` has the source's definitions, and `present` the target's."""
     document = {key: wanted[key] for key in migrate_definitions.VERSION_KEYS if key in wanted}
-    clashes, replaced, kept, extra = [], [], [], []
+    document.update({kind: [] for kind in definitions.ORDER})
+    theirs, known = _entries(wanted), _entries(present)
+    differing = _differing(target, theirs, known) if isinstance(source, Rabbit) else _differing(source, known, theirs)
+    clashes, replaced, kept = [], [], []
+    for key, item in theirs.items():
+        kind = key[0]
+        if key not in known:
+            document[kind].append(item)
+        elif key not in differing:
+            pass
+        elif kind in REPLACED:
+            document[kind].append(item)
+            replaced.append(_label(kind, item))
+        elif kind in ("queues", "exchanges"):
+            clashes.append(Finding(CONFLICT, f"{_label(kind, item)} exists on both brokers, but differs ({differing[key]}); "
+                                             "delete it on one of them"))
+        else:
+            kept.append(_label(kind, item))
     vhosts = {vhost["name"] for vhost in wanted["vhosts"]}
-    for kind in definitions.ORDER:
-        known = {entry.key: entry for entry in (Entry(kind, item) for item in _meant(present.get(kind) or []))}
-        document[kind] = []
-        for entry in (Entry(kind, item) for item in _meant(wanted[kind])):
-            other = known.pop(entry.key, None)
-            if other is None:
-                document[kind].append(entry.item)
-            elif other.digests == entry.digests:
-                pass
-            elif kind in REPLACED:
-                document[kind].append(entry.item)
-                replaced.append(entry.label())
-            elif kind in ("queues", "exchanges"):
-                clashes.append(Finding(CONFLICT, migrate_definitions.describe_clash(entry, other)))
-            else:
-                kept.append(entry.label())
-        extra += [entry.label() for entry in known.values() if kind in ("bindings", "policies") and entry.vhost in vhosts]
-    return Difference(document, [*clashes, *about(NOTE, f"these definitions replace those of {target}", replaced),
-                                 *about(NOTE, f"{target} keeps its own version of these, including the password of a user", kept),
-                                 *about(NOTE, f"only {target} has these definitions, and they stay", extra)])
+    extra = [_label(key[0], item) for key, item in known.items()
+             if key not in theirs and key[0] in ("bindings", "policies") and item["vhost"] in vhosts]
+    return Difference(document, [*clashes, *about(NOTE, f"these definitions replace those of {target.title}", replaced),
+                                 *about(NOTE, f"{target.title} keeps its own version of these, including the password of a user", kept),
+                                 *about(NOTE, f"only {target.title} has these definitions, and they stay", extra)])
 
 
 def difference(call: Call, source: Broker, target: Broker, queues: dict[Key, Item], is_whole: bool,
@@ -71,7 +125,7 @@ def difference(call: Call, source: Broker, target: Broker, queues: dict[Key, Ite
         wanted.update(users=everything["users"], global_parameters=everything["global_parameters"])
     if isinstance(source, Rabbit):
         return _supported(call, *_with_behaviour(source, target, wanted, present))
-    document, findings = compare(wanted, present, target.title)
+    document, findings = compare(source, target, wanted, present)
     types = {one["name"] for one in target.api.get("/api/overview")["exchange_types"]}
     findings += about(CONFLICT, "RabbitMQ lacks the types of these exchanges; enable their plugins, or delete the exchanges",
                       (f"{named(key_of(one))} ({one['type']})" for one in document["exchanges"] if one["type"] not in types))
@@ -88,7 +142,7 @@ def _with_behaviour(rabbit: Rabbit, warren: Broker, wanted: Item, present: Item)
     for vhost in (*wanted["vhosts"], *present["vhosts"]):
         vhost.update(changes.get(vhost["name"], {}))
     migrate_definitions.keep_classic(wanted, present, warren.api.get("/api/overview")["default_queue_type"])
-    document, findings = compare(wanted, present, warren.title)
+    document, findings = compare(rabbit, warren, wanted, present)
     document["vhosts"] += [{"name": one["name"], **changes[one["name"]]} for one in present["vhosts"] if one["name"] in changes]
     return Difference(document, [*findings, *notes])
 

@@ -4,7 +4,6 @@ import typing
 
 from ..topology.definitions import LINK_COMPONENTS, ORDER, needs_one_of
 from .migrate_brokers import OWN_NAME, Broker, Item, Key, is_temporary, key_of
-from .migrate_entries import Entry
 
 OWN_GLOBAL_PARAMETERS = ("cluster_name", "cluster_tags", "internal_cluster_id", "imported_definition_hash")
 VERSION_KEYS = ("rabbit_version", "rabbitmq_version")   # They decide the defaults of imported quorum queues.
@@ -55,10 +54,3 @@ def without(document: Item, absent: set[tuple[str, str, str]]) -> Item:
     for kind in ("queues", "exchanges"):
         result[kind] = [entry for entry in document[kind] if (entry["vhost"], kind[:-1], entry["name"]) not in absent]
     return result
-
-
-def describe_clash(theirs: Entry, ours: Entry) -> str:
-    """Describes a queue or an exchange that has other properties on each broker."""
-    first, second = theirs.parts[0], ours.parts[0]
-    different = sorted(key for key in {*first, *second} if first.get(key) != second.get(key))
-    return f"{ours.label()} exists on both brokers, but differs in {', '.join(different)}; delete it on one of them"

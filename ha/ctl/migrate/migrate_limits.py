@@ -7,7 +7,6 @@ import time
 import typing
 
 from ..client.api import path_of
-from ..topology.definitions import PART_SIZE
 from .migrate_brokers import OWN_NAME, Broker, Item, Key, Rabbit, is_stream, is_temporary, key_of, setting_of
 
 POLICY = "effective_policy_definition"
@@ -69,13 +68,13 @@ def _is_outdated(queue: Item, direct: Item, policies: dict[tuple[str, str, str],
 
 def after_import(warren: Broker, document: Item, queues: dict[Key, Item]) -> dict[Key, Item]:
     """Returns `queues` with the policies that a dry run of `document` gives them. Each must be in Warren or in `document`."""
-    new, result = {key_of(queue): queue for queue in document["queues"]}, {}
+    if not queues:
+        return {}
+    new = {key_of(queue): queue for queue in document["queues"]}
     entries = [new.get(key, {"vhost": key[0], "name": key[1]}) for key in queues]
     frame = {kind: document[kind] for kind in ("vhosts", "parameters", "policies")}
-    for at in range(0, len(entries), PART_SIZE):
-        reply = warren.api.post("/api/cluster/definitions/check?queue_policies=true", {**frame, "queues": entries[at:at + PART_SIZE]})
-        result.update({key_of(one): {**queues[key_of(one)], **one, "is_on_rabbitmq": False} for one in reply["queues"]})
-    return result
+    reply = warren.api.post("/api/cluster/definitions/check?queue_policies=true", {**frame, "queues": entries})
+    return {key_of(one): {**queues[key_of(one)], **one, "is_on_rabbitmq": False} for one in reply["queues"]}
 
 
 # --- comparing ---

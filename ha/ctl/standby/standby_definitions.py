@@ -11,7 +11,7 @@ REPLAY_PREFIX = "replay/"   # of the offsets that replays store for themselves, 
 
 
 def _compare(own: Json, primary: Json) -> tuple[Json, Json]:
-    """Returns the definitions that the primary lacks, and those that it has with other values."""
+    """Returns the definitions that the primary lacks, and those that it has with other values. Both are Warren's exports."""
     missing: Json = {}
     differing: Json = {}
     for kind in definitions.ORDER:
@@ -20,7 +20,7 @@ def _compare(own: Json, primary: Json) -> tuple[Json, Json]:
             other = known.get(definitions.identity(kind, entry))
             if other is None:
                 missing.setdefault(kind, []).append(entry)
-            elif not all(definitions.same(key, other.get(key), entry.get(key)) for key in entry):
+            elif other != entry:
                 differing.setdefault(kind, []).append(entry)
     return missing, differing
 

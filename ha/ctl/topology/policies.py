@@ -8,6 +8,7 @@ from ..cli.outcome import Failure
 from ..client.api import path_of
 from ..commands import CTL, DIAGNOSTICS, command
 from ..queues.queues import queue_of
+from . import definitions
 from .parameters import clear, decoded, value_text, write
 
 SECTION = "Policies"
@@ -45,6 +46,10 @@ def family(prefix, path, noun, noun_in_banner, default_to):
         if not call.has_vhost():
             raise no_such_vhost(call.vhost)
         write(call, path_of(path, call.vhost, name), body)
+        if not call.option("dry-run"):
+            return None
+        operator_policy = {"vhost": call.vhost, "component": "operator_policy", "name": name, "value": body}
+        return definitions.consequences(call, {"parameters": [operator_policy]} if prefix else {"policies": [body]})
 
     clear_words = noun_in_banner.replace(" override", "")
 

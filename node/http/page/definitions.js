@@ -4,24 +4,9 @@ import {call} from "./api.js";
 import {count, h, put} from "./dom.js";
 import {saveFile} from "./download.js";
 import {form} from "./forms.js";
-import {formatJson, parseJson} from "./json.js";
+import {parseJson} from "./json.js";
 import {indentJson} from "./payload.js";
 import {table} from "./table.js";
-
-// The members that name an entry of each section, apart from its vhost.
-const SECTIONS = {
-    users: ["name"],
-    vhosts: ["name"],
-    permissions: ["user"],
-    topic_permissions: ["user", "exchange"],
-    global_parameters: ["name"],
-    parameters: ["component", "name"],
-    policies: ["name"],
-    queues: ["name"],
-    exchanges: ["name"],
-    bindings: ["source", "destination_type", "destination", "routing_key", "arguments"],
-};
-const NEVER_REPLACED = ["queues", "exchanges", "bindings"];
 
 export function exportForm() {
     return form("Export definitions", [], "Download definitions", async () => {
@@ -37,12 +22,11 @@ export function importForm() {
     const element = form("Import definitions", fields, "Show the plan", async ({file}) => {
         put(plan);
         const text = await readText(file);
-        const wanted = parseJson(text);
-        if (wanted?.original_vhost_name !== undefined)
+        if (parseJson(text)?.original_vhost_name !== undefined)
             throw new Error(`${file.name} is the export of one virtual host. Import it with rabbitmqadmin, or with POST /api/definitions/VHOST.`);
-        const {left_out: leftOut = []} = (await call("POST", "cluster/definitions/check", text)) ?? {};
-        const rows = planRows(wanted, await call("GET", "definitions"), leftOut);
-        put(plan, planView(file.name, rows, leftOut), h("div", {className: "tools"}, button("Import", () => carryOut(file.name, text, rows, plan), true)));
+        const planned = await call("POST", "cluster/definitions/plan", `{"import": true, "definitions": ${text}}`);
+        if (planned.refused?.length) throw new Error(planned.refused.map(entry => `${nounOf(entry)} ${labelOf(entry)}: ${entry.reason}`).join("\n"));
+        put(plan, planView(file.name, planned), h("div", {className: "tools"}, button("Import", () => carryOut(file.name, text, planned, plan), true)));
         return null;
     });
     element.addEventListener("change", () => put(plan)); // The plan belongs to the previous file.
@@ -63,70 +47,67 @@ async function readText(file) {
     }
 }
 
-/** Returns a text that is the same for equal values, in whatever order their members are. */
-const canonical = value => formatJson(ordered(value));
+const nounOf = ({kind}) => kind.replace("policies", "policy").replace(/s$/, "").replace("_", " ");
 
-function ordered(value) {
-    if (typeof value !== "object" || value === null) return value;
-    return Array.isArray(value) ? value.map(ordered) : Object.fromEntries(Object.keys(value).sort().map(name => [name, ordered(value[name])]));
+function labelOf({name, exchange, destination, vhost}) {
+    return [destination === undefined ? name : `${name} → ${destination}`, exchange && `on ${exchange}`, vhost && `in ${vhost}`].filter(Boolean).join(" ");
 }
 
-/** Returns the names of the members that differ. An import also resets those that an entry lacks, unless it never replaces it. */
-function differences(entry, stored, isKept) {
-    const withType = ({arguments: given, ...rest}) => ({...rest, arguments: {"x-queue-type": stored.arguments?.["x-queue-type"], ...given}});
-    const [one, other] = isKept ? [withType(entry), withType(stored)] : [entry, stored];
-    const names = Object.keys(isKept ? one : {...one, ...other}).filter(name => !isKept || name in other);
-    return names.filter(name => canonical(one[name]) !== canonical(other[name]));
+/** Groups the changes of the node's plan by their kind. */
+function planRows({changes}) {
+    const rows = new Map();
+    for (const change of changes) {
+        if (!rows.has(change.kind)) rows.set(change.kind, {section: change.kind.replace("_", " "), added: [], replaced: []});
+        if (change.action === "create") rows.get(change.kind).added.push(labelOf(change));
+        else rows.get(change.kind).replaced.push(`${labelOf(change)} (${(change.fields ?? []).map(one => one.field).join(", ")})`);
+    }
+    return [...rows.values()];
 }
 
-function planRows(wanted, present, leftOut) {
-    const rows = Object.entries(SECTIONS).map(([section, members]) => {
-        const key = entry => canonical([entry.vhost, ...members.map(member => entry[member] ?? (member === "arguments" ? {} : ""))]);
-        const existing = new Map((present[section] ?? []).map(entry => [key(entry), entry]));
-        const skipped = new Set(leftOut.filter(entry => entry.kind === section).map(key));
-        const isKept = NEVER_REPLACED.includes(section);
-        const row = {section: section.replace("_", " "), added: [], replaced: [], kept: [], same: []};
-        for (const entry of (wanted[section] ?? []).filter(one => !skipped.has(key(one)))) {
-            const stored = existing.get(key(entry));
-            const differing = stored ? differences(entry, stored, isKept) : [];
-            const list = !stored ? row.added : !differing.length ? row.same : isKept ? row.kept : row.replaced;
-            list.push(differing.length ? `${labelOf(entry)} (${differing.join(", ")})` : labelOf(entry));
-        }
-        return row;
-    });
-    return rows.filter(row => row.added.length + row.replaced.length + row.kept.length + row.same.length);
+const listed = (start, items, text) => (items?.length ? [`${start}: ${someOf(items.map(text))}.`] : []);
+const keptSentences = ({kept}) => listed("These differ from the file, and stay as they are", kept, entry => `${nounOf(entry)} ${labelOf(entry)}`);
+
+function messagesText({count: number, at_most: isBound, fate, queue, exchange, vhost, cause}) {
+    const amount = number === null ? "an unknown number" : `${isBound ? "up to " : ""}${count(number)}`;
+    return `${amount} ${fate} from ${queue ?? exchange} in ${vhost} (${cause})`;
 }
 
-function labelOf({name, user, exchange, source, destination, vhost}) {
-    return [name ?? user ?? `${source} → ${destination}`, exchange && `on ${exchange}`, vhost && `in ${vhost}`].filter(Boolean).join(" ");
+/** Returns what follows from the import, apart from the changes themselves. */
+function consequences(planned) {
+    const discards = planned.discards ? `, of which ${count(planned.discards)} are discarded` : "";
+    return [
+        ...listed(`Messages leave their queues${discards}`, planned.messages?.filter(one => one.count !== 0), messagesText),
+        ...listed("These queues get another policy", planned.policies, one => `${one.queue} in ${one.vhost} (${one.to ?? "none"})`),
+        ...listed("These connected clients lose a permission", planned.clients, one => `${one.user} in ${one.vhost}`),
+        ...keptSentences(planned),
+    ];
 }
 
-const keptSentences = rows =>
-    rows.filter(row => row.kept.length).map(row => `These ${row.section} differ from the file, and stay as they are: ${someOf(row.kept)}.`);
+const warning = text => h("p", {className: "warn"}, text);
 
-function planView(fileName, rows, leftOut) {
+function planView(fileName, planned) {
     const cell = names => (names.length ? `${count(names.length)}: ${someOf(names)}` : "");
     const columns = [
         {title: "Section", cell: row => row.section},
         {title: "New", name: true, cell: row => cell(row.added)},
         {title: "Different, overwritten", name: true, cell: row => cell(row.replaced)},
-        {title: "Different, left as they are", name: true, cell: row => cell(row.kept)},
-        {title: "Identical", number: true, cell: row => count(row.same.length)},
     ];
     return [
-        h("p", {}, `The dry run of ${fileName} has passed. Nothing has changed yet, and the import deletes nothing.`),
-        table(rows, columns, undefined, "The file has no definitions."),
-        leftOut.map(entry => h("p", {className: "warn"}, `${entry.name} in ${entry.vhost} will be left out, with its bindings: ${entry.reason}.`)),
+        h("p", {}, `The dry run of ${fileName} has passed. Nothing has changed yet, and the import deletes no definitions.`),
+        table(planRows(planned), columns, undefined, "The import would change nothing."),
+        consequences(planned).map(warning),
+        (planned.left_out ?? []).map(entry => warning(`${entry.name} in ${entry.vhost} will be left out, with its bindings: ${entry.reason}.`)),
     ];
 }
 
-async function carryOut(fileName, text, rows, plan) {
+async function carryOut(fileName, text, planned, plan) {
+    const rows = planRows(planned);
     const added = rows.reduce((sum, row) => sum + row.added.length, 0);
     const overwritten = rows.filter(row => row.replaced.length).map(row => `It overwrites these ${row.section}: ${someOf(row.replaced)}.`);
-    ask(`Import ${fileName} into this cluster`, null, `It adds ${counted(added, "definition")}.`, overwritten, keptSentences(rows));
+    ask(`Import ${fileName} into this cluster`, null, `It adds ${counted(added, "definition")}.`, overwritten, consequences(planned));
     try {
-        await call("POST", "definitions", text);
-        put(plan, h("div", {className: "said good"}, "Definitions imported."), keptSentences(rows).map(text => h("p", {className: "warn"}, text)));
+        const result = (await call("POST", "definitions", text)) ?? {};
+        put(plan, h("div", {className: "said good"}, "Definitions imported."), keptSentences(result).map(warning));
     } catch (error) {
         put(plan, h("div", {className: "said bad"}, error.message));
     }

@@ -65,7 +65,8 @@ window.confirm = text => (probe.asked.push(text), probe.isYes);
 window.alert = text => probe.errors.push(text);
 const realFetch = window.fetch;
 window.fetch = async (url, options = {}) => {
-    const isRead = (options.method ?? "GET") === "GET" || /whoami|peek$|check(\\?|$)/.test(url) || /"dry_run":true/.test(options.body);
+    const isRead = (options.method ?? "GET") === "GET" || /whoami|peek$|definitions\\/plan$|check(\\?|$)/.test(url) ||
+        /"dry_run":true/.test(options.body);
     probe.sent.push({method: options.method, path: url.slice("api/".length), body: options.body ?? "", isRead});
     if (!isRead && probe.isDry) return new Response('{"next": null}');
     probe.pending++;

@@ -170,11 +170,11 @@ def importing(tour):
 
     changed = json.loads(exported)
     changed["users"][0]["tags"].append("monitoring")
-    del changed["vhosts"][0]["description"]
+    changed["vhosts"][0]["description"] = "other"
     next(queue for queue in changed["queues"] if queue["name"] == "small")["arguments"]["x-max-length"] = 99
     plan(tour, json.dumps(changed, sort_keys=True).encode())
     question = press(tour, "Import")["asked"][0]
-    kept = "These queues differ from the file, and stay as they are: small in sales (arguments)."
+    kept = "These differ from the file, and stay as they are: queue small in sales."
     assert all(text in question for text in ("adds 0", "users: guest (tags).", "vhosts: / (description).", kept)), question
     tour.shows("Definitions imported.", kept)
     assert api("queues/sales/small")["arguments"]["x-max-length"] == 7 and "monitoring" in api("users/guest")["tags"]
