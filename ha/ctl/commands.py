@@ -44,7 +44,7 @@ FAMILIES = {
     "queues.queues": "cancel_sync_queue delete_queue move_messages pause_queue purge_queue replay_messages resume_queue sync_queue",
     "queues.parked": "unpark_messages",
     "messages.message_browse": "browse_messages search_messages",
-    "messages.message_actions": "delete_messages return_messages",
+    "messages.message_actions": "delete_messages replace_message return_messages",
     "messages.message_files": "download_message export_messages import_messages",
     "messages.message_trace": "trace",
     "messages.ledger": "message_totals",

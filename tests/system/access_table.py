@@ -187,7 +187,7 @@ OTHER_COMMANDS = """
     forget_cluster_node grow grow_to_count haproxy-config import_definitions import_messages is_enabled join_cluster leave_cluster
     log_tail_stream maybe_stuck migrate move_messages move_queue observer pause_queue post_upgrade purge_queue rebalance
     reclaim_quorum_memory reconcile_vhosts recover remote_shell remove_classic_queue_mirroring_from_policies rename_cluster_node
-    replay_messages reset reset_kafka_offsets reset_node_auth_attempt_metrics reset_offset reset_stats_db resolve_hostname
+    replace_message replay_messages reset reset_kafka_offsets reset_node_auth_attempt_metrics reset_offset reset_stats_db resolve_hostname
     restart_federation_link restart_shovel restart_stream restart_vhost restore resume_listeners resume_queue return_messages revive
     revive_zone rolling rotate_logs runtime_thread_stats schema_info scrub set set_aside set_cluster_name set_disk_free_limit
     set_global_parameter set_log_level set_operator_policy set_parameter set_permissions set_permissions_globally set_policy
@@ -211,6 +211,8 @@ TABLE = [
     Row(READ, "POST /api/queues/{v}/{q}/peek", {"count": 1}),
     Row(READ, "POST /api/queues/{v}/{q}/messages", {"action": "delete", "ids": ["0" * 20 + "-0-0"]}),
     Row(POLICYMAKERS & READ, "POST /api/queues/{v}/{q}/messages", {"action": "return", "ids": ["0" * 20 + "-0-0"]}),
+    Row(POLICYMAKERS & READ, "POST /api/queues/{v}/{q}/messages",
+        {"action": "replace", "ids": ["0" * 20 + "-0-0"], "payload": "", "payload_encoding": "string"}),
     Row(MEMBERS, "POST /api/messages/{v}/search", {"count": 1}),    # These two leave out what the user may not read.
     Row(MEMBERS, "POST /api/messages/{v}/trace", {"key": "k"}),
     Row(WRITE, "POST /api/exchanges/{v}/{x}/publish", MESSAGE, ("basic.publish", {"exchange": "{x}"}), ("declare publisher", "{s}"),
@@ -305,6 +307,7 @@ TABLE = [
     Row(POLICYMAKERS & CONFIGURE, ACTIONS, {"action": "pause"}),
     Row(POLICYMAKERS & CONFIGURE, ACTIONS, {"action": "resume"}),
     Row(POLICYMAKERS & READ & WRITE, ACTIONS, {"action": "move", "to": "team.target"}),
+    Row(POLICYMAKERS & READ, ACTIONS, {"action": "return"}),    # It leaves the messages whose queues the user may not write to.
     Row(frozenset(), ACTIONS, {"action": "move", "to": "other.queue"}),
     Row(POLICYMAKERS & READ & WRITE, STREAM_ACTIONS, {"action": "replay", "to": "team.target", "id": "test"}),
     Row(frozenset(), STREAM_ACTIONS, {"action": "replay", "to": "other.queue", "id": "test"}),

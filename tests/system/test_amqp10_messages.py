@@ -1,5 +1,6 @@
 """What becomes of an AMQP 1.0 message in the broker: its bare message is kept, and other protocols get it converted."""
 
+import base64
 import contextlib
 
 import kit
@@ -10,6 +11,7 @@ from amqp10_client import queue_address
 from amqp10_codec import Described, Encoded, encode, symbol
 from amqp10_kit import FOOTER, receive, sections, send
 from backup_kit import ctl
+from http_api import Api
 from ports import free_base_port
 from queue_kit import STREAM
 from stomp_kit import logged_in, stomp_cluster
@@ -35,6 +37,21 @@ def check_bare(node, queue, outcome=Described(codec.RELEASED, []), vhost="/"):
         _, at = codec.decode(message, at)
         assert message[at:] == wanted, f"the bare message in {queue} is {message[at:at + 200]!r}"
     return codec.sections(messages[0])[codec.MESSAGE_ANNOTATIONS].value
+
+
+def check_replaced_bodies(node, queue):
+    """Replaces the bodies of BARE, which keeps the other sections. A value can be replaced only by a value."""
+    api, path, value = Api(node), f"/queues/%2F/{queue}", sections((0x77, "new"))
+    kit.wait_for("the released messages", lambda: kit.queue_facts(node, queue)["messages_ready"] == len(BARE))
+    data_id, value_id = (message["id"] for message in api.post(f"{path}/peek", {}).json["messages"])
+    for message_id, body, result in ((data_id, b"new", "done"), (value_id, b"new", "invalid_body"),
+                                     (value_id, sections((codec.PROPERTIES, ["id"])) + value, "invalid_body"), (value_id, value, "done")):
+        request = {"action": "replace", "ids": [message_id], "payload": base64.b64encode(body).decode(), "payload_encoding": "base64"}
+        assert api.post(f"{path}/messages", request).json["results"][0]["result"] == result, body
+    first, second = receive(node, queue, 2, Described(codec.ACCEPTED, []), "/")
+    old_data = sections((codec.DATA, b"one"), (codec.DATA, bytes(200_000)))
+    assert first.endswith(BARE[0].replace(old_data, sections((codec.DATA, b"new")))) and second.endswith(value), "the new bodies"
+    assert codec.sections(first)[codec.MESSAGE_ANNOTATIONS].value["x-own"] == [1], "the annotations"
 
 
 def test_bare_message():
@@ -67,6 +84,7 @@ def test_bare_message():
         assert check_bare(node, "moved", modified({"x-try": 3}))["x-try"] == 2, "the annotation after the move"
         ctl(node, "replay_messages", "stream", "replayed")
         check_bare(node, "replayed")
+        check_replaced_bodies(node, "replayed")
 
         ctl(node, "add_vhost", "copy")
         ctl(node, "set_permissions", "-p", "copy", "guest", ".*", ".*", ".*")

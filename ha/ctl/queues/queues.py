@@ -3,20 +3,19 @@
 import os
 import sys
 import time
-import typing
 
 from ..cli import escape
 from ..cli.call import Call
 from ..cli.formatters import Message, Report
-from ..cli.outcome import PARTIAL, TEMPORARY, USAGE, BadUsage, Failure, Refused
+from ..cli.outcome import PARTIAL, USAGE, BadUsage, Failure, Refused
 from ..cli.progress import Progress
 from ..client.api import path_of
 from ..commands import OWN, command
-from ..messages import message_actions
+from ..messages import message_actions, message_moves
+from ..messages.message_moves import moved_slice, note_waiting
 from ..messages.message_search import wanted_headers
 
 SECTION = "Queues"
-LEADER_TRIES, LEADER_PAUSE = 60, 0.5    # how often, and after how many seconds, a queue without a leader is asked again
 
 
 def queue_of(call, name, code=None, text="not_found"):
@@ -105,20 +104,17 @@ stopping("resume_queue", "resume", "Resumes a paused queue", "Resuming", "both",
 
 
 def check_move(call: Call) -> None:
-    wanted_headers(call)
+    message_moves.check(call)
     if "id" in call.options:
         message_actions.ids_of(call)
-        if "headers" in call.options:
-            raise BadUsage("use either --id or --headers")
 
 
-@command("move_messages", "[--vhost <vhost>] <queue> <target> [--headers <json> | --id <ids>]",
+@command("move_messages", "[--vhost <vhost>] <queue> <target> [<filters> | --id <ids>] [--rate <count>]",
          "Moves the ready messages of a queue to another queue", SECTION, OWN, words=(2, 2),
-         switches={"headers": str, "id": list}, check=check_move,
+         switches={**message_moves.SWITCHES, "id": list}, check=check_move,
          banner=lambda call: f"Moving messages from queue '{call.words[0]}' to '{call.words[1]}' in vhost '{call.vhost}' ...",
          details=[("<target>", "queue that receives the messages, unchanged and in order; no exchange or binding is used"),
-                  ("--headers <json>", "select only messages that have all of these headers; numbers are compared by value"),
-                  message_actions.ID_DETAIL],
+                  message_actions.ID_DETAIL, *message_moves.DETAILS],
          examples=[("move_messages orders orders.parked",
                     "move all ready messages; if the command is interrupted, run it again to move the rest"),
                    ("move_messages orders orders.parked --headers '{\"release\":\"1.7\"}'",
@@ -128,45 +124,10 @@ def move_messages(call: Call) -> Message | Report:
     queue_of(call, queue)
     queue_of(call, target, text=f"queue '{target}' not found")
     if "id" in call.options:
-        return message_actions.act(call, {"action": "move", "to": target})
-    asked = {"action": "move", "to": target, "headers": wanted_headers(call)}
-    progress, moved, looked_at = Progress(f"{queue} to {target}", call.option("silent")), 0, 0
-    noted = False
-    while True:
-        answer = moved_slice(call, queue, asked,
-                             f"queue '{queue}' has no leader; when it has one, run the same command again to move the rest")
-        moved, looked_at = moved + answer["moved"], looked_at + answer["looked_at"]
-        noted = noted or note_waiting(answer, target, progress)
-        progress.show(f"{moved} moved, {looked_at} examined")
-        if answer["next"] is None:
-            progress.end()
-            waiting = min(moved, answer.get("waiting", 0))
-            rest = f"; {waiting} more have left queue '{queue}' and wait for queue '{target}'" if waiting else ""
-            return Message(f"{moved - waiting} messages were moved{rest}", "message")
-        asked["from"] = answer["next"]
-
-
-def note_waiting(answer: dict[str, typing.Any], target: str, progress: Progress) -> bool:
-    """Tells the user if a move or replay stalls at its target, or ends before all messages are there. Returns whether it did."""
-    if not answer.get("target_behind") or (answer["looked_at"] and answer["next"] is not None):
-        return False
-    progress.end()
-    print(escape.line(f"Messages are waiting for queue '{target}'. If it is full, consume from it or raise its length limit."),
-          file=sys.stderr)
-    return True
-
-
-def moved_slice(call: Call, queue: str, asked: dict[str, typing.Any], despair: str) -> dict[str, typing.Any]:
-    """One answer; while the queue has no leader it is asked again."""
-    for _ in range(LEADER_TRIES):
-        try:
-            answer: dict[str, typing.Any] = call.api.post(path_of("queues", call.vhost, queue, "actions"), asked)
-            return answer
-        except Refused as refused:
-            if refused.status != 503:
-                raise
-        time.sleep(LEADER_PAUSE)
-    raise Failure(despair, TEMPORARY)
+        return message_actions.act(call, {"action": "move", "to": target}, message_actions.ids_of(call))
+    done = message_moves.Transfer(call, queue, {"action": "move", "to": target, **message_moves.selection_of(call)}, "moved").run()
+    rest = f"; {done.waiting} more have left queue '{queue}' and wait for queue '{target}'" if done.waiting else ""
+    return Message(f"{done.moved - done.waiting} messages were moved{rest}", "message")
 
 
 def place_of(call: Call, option: str) -> int | str | None:

@@ -55,3 +55,32 @@ void amqp10_envelope_put_bare(struct buf *b, const struct amqp10_envelope *envel
     CHECK(!rest.failed);
     CHECK(!reader_left(&rest));
 }
+
+bool amqp10_envelope_put_for_body(struct buf *b, struct slice bytes, struct slice body, struct slice new_body)
+{
+    struct amqp10_envelope envelope;
+    struct amqp10_message before, after;
+    struct buf bare = {0}, changed = {0};
+    if (!amqp10_envelope_read(bytes, body.size, &envelope) || !envelope.pieces.size) {
+        if (envelope.annotations.size) amqp10_envelope_encode(b, &envelope);
+        return true;
+    }
+    amqp10_envelope_put_bare(&bare, &envelope, body);
+    bool is_valid = amqp10_message_read(buf_slice(&bare), &before) && before.body_section;
+    if (is_valid) {
+        size_t start = (size_t)(before.body.data - bare.data), end = start + before.body.size;
+        buf_put(&changed, bare.data, start);
+        if (before.body_section == AMQP10_DATA) amqp10_put_descriptor(&changed, AMQP10_DATA);
+        (before.body_section == AMQP10_DATA ? amqp10_put_binary : buf_put_slice)(&changed, new_body);
+        size_t size = changed.size - start;
+        buf_put(&changed, bare.data + end, bare.size - end);
+        /* The size shows that the new bytes have added no other section, such as properties. */
+        is_valid = amqp10_message_read(buf_slice(&changed), &after) && after.body_section == before.body_section &&
+                   after.body.size == size;
+    }
+    after.message_annotations = envelope.annotations;
+    if (is_valid) amqp10_envelope_put(b, &after);
+    buf_close(&changed);
+    buf_close(&bare);
+    return is_valid;
+}

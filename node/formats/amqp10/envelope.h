@@ -32,4 +32,8 @@ bool amqp10_envelope_read(struct slice bytes, size_t body_size, struct amqp10_en
 /* Appends the bare message and the footer. `envelope` must have been read for the size of `body`. */
 void amqp10_envelope_put_bare(struct buf *b, const struct amqp10_envelope *envelope, struct slice body);
 
+/* Appends the envelope for the same message with `new_body`. Data becomes one data section. Returns false if the message has
+ * no body, or if that is an encoded value or sequence and `new_body` is not. Appends nothing for an empty envelope. */
+bool amqp10_envelope_put_for_body(struct buf *b, struct slice bytes, struct slice body, struct slice new_body);
+
 #endif

@@ -55,9 +55,12 @@ void answer_by_leader(struct request *r, struct answer *a, const char *what, wor
 json_t *ask_other_nodes(struct http *h, const char *what, const json_t *question);
 /* Appends the text of such a request for peers_ask(), and a zero byte. */
 void question_encode(struct buf *line, const char *what, const json_t *question);
+/* Appends the bytes of the request's `payload` and `payload_encoding`. Returns false if it has answered the request. */
+bool message_read_payload(const struct request *r, struct buf *out, struct answer *a);
 /* Adds `payload` and `payload_encoding` to a message. Bytes that are not UTF-8 are always encoded. */
 void message_put_payload(json_t *message, struct slice payload, bool as_base64);
-/* queue_move.c: {"vhost", "name", "to", "headers", "from"}; NULL: this node does not lead the queue. */
+/* queue_move.c: {"vhost", "name", "to", "headers", "from", "filter", "count", "origins", "surveys"};
+ * NULL: this node does not lead the queue. */
 json_t *queue_move_here(struct http *h, const json_t *question);
 void queue_move(struct request *r, struct answer *a);
 /* log_readers.c: {node, queues: {id: [readers, lowest next offset]}}; and {id: next offset} of logs with a replica here. */

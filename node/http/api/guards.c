@@ -70,8 +70,8 @@ bool guard_queue_action(struct request *r, struct answer *a)
 {
     struct slice action = body_text(r, "action", ""), to = body_text(r, "to", "");
     bool pauses = slice_is(action, "pause") || slice_is(action, "resume");
-    bool unparks = slice_is(action, "unpark");
-    if (!pauses && !unparks && !slice_is(action, "move") && !slice_is(action, "replay")) return true; /* it changes nothing */
+    bool unparks = slice_is(action, "unpark"), moves = slice_is(action, "move") || slice_is(action, "return");
+    if (!pauses && !unparks && !moves && !slice_is(action, "replay")) return true; /* it changes nothing */
     if (!caller_has(r, TAG_POLICYMAKER)) {
         answer_error(a, 401, "not_authorised", "Not policymaker user");
         return false;

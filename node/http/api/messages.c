@@ -17,7 +17,7 @@ enum { GET_MESSAGES_MAX = 10000 };
 
 /* --- publish --- */
 
-static bool read_payload(const struct request *r, struct buf *out, struct answer *a)
+bool message_read_payload(const struct request *r, struct buf *out, struct answer *a)
 {
     struct slice payload = body_text(r, "payload", ""), encoding = body_text(r, "payload_encoding", "");
     if (!json_is_string(json_object_get(r->body, "payload"))) {
@@ -65,7 +65,7 @@ void api_exchange_publish(struct request *r, struct answer *a)
         struct err err;
         if (!properties_of_json(json_object_get(r->body, "properties"), &headers, &properties, &err))
             answer_bad(a, "%s", err.text);
-        else if (read_payload(r, &payload, a)) publish(r, buf_slice(&properties), buf_slice(&payload), a);
+        else if (message_read_payload(r, &payload, a)) publish(r, buf_slice(&properties), buf_slice(&payload), a);
     }
     buf_close(&headers);
     buf_close(&properties);

@@ -5,6 +5,7 @@
 #include "node/http/request/listing.h"
 #include "node/http/state/items.h"
 #include "node/http/state/operations.h"
+#include "node/http/state/shards.h"
 #include "node/http/state/site.h"
 #include "node/runtime/shard/redundancy.h"
 #include "router/members.h"
@@ -33,9 +34,10 @@ void api_own_access_get(struct request *r, struct answer *a)
     const char *refusal = node_settings(r->http->params.node)->witness ? WITNESS_REFUSAL : view.refusal;
     bool definitions = site_owns_definitions(&view.site);
     bool accounts = definitions || view.site.role == SITE_STANDBY || view.site.role == SITE_FENCED;
-    answer_json(a, json_pack("{s:o, s:s?, s:b, s:b, s:b, s:b}", "permissions", own_permissions(r), "queue_refusal",
+    answer_json(a, json_pack("{s:o, s:s?, s:b, s:b, s:b, s:b, s:b}", "permissions", own_permissions(r), "queue_refusal",
                              refusal, "definitions_writable", definitions, "accounts_writable", accounts,
-                             "federation_writable", !delegation_is_strict(r), "message_actions", true));
+                             "federation_writable", !delegation_is_strict(r), "message_actions", true,
+                             "move_filters", cluster_level(r->http) >= LEVEL_OF_VERSION_1_3));
 }
 
 /* Appends the result to `results`. Returns false if it has replied with 400 instead. */

@@ -97,13 +97,13 @@ static void pause_parts(struct request *r, struct answer *a)
     else change(r, parts, 0, a);
 }
 
-static void move_messages(struct request *r, struct answer *a)
+static void move_messages(struct request *r, const char *event, struct answer *a)
 {
     if (!shared_answer(r, a)) return;
     if (is_stream(r))
         answer_bad(a, "messages cannot be moved out of a stream; use replay to copy them to another queue");
     else queue_move(r, a);
-    audit_transfer(r, "queue.moved", "moved", a);
+    audit_transfer(r, event, "moved", a);
 }
 
 static void unpark_messages(struct request *r, struct answer *a)
@@ -131,7 +131,8 @@ void api_queue_actions(struct request *r, struct answer *a)
     if (slice_is(action, "sync") || slice_is(action, "cancel_sync")) answer_done(a, false);
     else if (slice_is(action, "pause")) pause_parts(r, a);
     else if (slice_is(action, "resume")) change(r, 0, parts_of(r, PAUSE_BOTH, a), a);
-    else if (slice_is(action, "move")) move_messages(r, a);
+    else if (slice_is(action, "move")) move_messages(r, "queue.moved", a);
+    else if (slice_is(action, "return")) move_messages(r, "queue.messages.returned", a);
     else if (slice_is(action, "unpark")) unpark_messages(r, a);
     else if (slice_is(action, "replay")) replay_messages(r, a);
     else answer_bad(a, "Unknown action %.*s", (int)action.size, (const char *)action.data);

@@ -1,10 +1,13 @@
-/* POST /api/queues/VHOST/NAME/messages: deletes, moves or returns the messages with the given IDs.
+/* POST /api/queues/VHOST/NAME/messages: deletes, moves or returns the messages with the given IDs, or replaces the body of one.
  *
  * Each message is read first, which proves that its ID still means the same content, and shows where a dead letter came
  * from. One command then takes all of them. */
 #include <sys/random.h>
 
 #include "base/check.h"
+#include "base/u64.h"
+#include "node/formats/amqp10/envelope.h"
+#include "node/formats/json/base64.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
@@ -13,6 +16,8 @@
 #include "node/queue/leader/move.h"
 #include "node/queue/machine/take.h"
 #include "router/members.h"
+
+enum { REPLACEMENT_BYTES_MAX = 16 << 20 /* of a new body */ };
 
 /* --- on the leader --- */
 
@@ -46,6 +51,24 @@ static enum work_state take_step(struct shard *s, void *arg, bool stops)
     return WORK_OVER;
 }
 
+/* Encodes the task's message with its new body. Returns the result if that fails, and otherwise NULL. */
+static const char *compose_replacement(struct scan *scan, const json_t *task, struct buf *out)
+{
+    struct browsed_message m;
+    struct content content;
+    struct buf body = {0}, envelope = {0};
+    if (!scan_next_batch(scan) || !batch_next_message(scan->current, scan->name, &m, &content) || m.position >= scan->end)
+        return "unavailable";
+    bool is_valid = base64_decode(&body, text_at(task, "body")) &&
+                    amqp10_envelope_put_for_body(&envelope, content.envelope, content.body, buf_slice(&body));
+    content.body = buf_slice(&body);
+    content.envelope = buf_slice(&envelope);
+    content_encode(out, &content);
+    buf_close(&envelope);
+    buf_close(&body);
+    return is_valid ? NULL : "invalid_body";
+}
+
 json_t *take_here(struct http *h, const json_t *task)
 {
     const json_t *source = json_object_get(task, "source"), *messages = json_object_get(task, "messages");
@@ -57,7 +80,18 @@ json_t *take_here(struct http *h, const json_t *task)
         const json_t *message = json_array_get(messages, c->count);
         c->messages[c->count] = (struct taken_message){json_get_u64(message, "place"), json_get_u64(message, "target")};
     }
-    work_on_group(h, t.group, take_step, &t);
+    struct buf replacement = {0};
+    const char *obstacle = NULL;
+    if (json_object_get(task, "body")) {
+        struct scan scan;
+        if (!scan_open(&scan, h, task)) return NULL;
+        obstacle = compose_replacement(&scan, task, &replacement);
+        json_decref(scan_close(&scan, json_null()));
+        c->replacement = buf_slice(&replacement);
+    }
+    if (!obstacle) work_on_group(h, t.group, take_step, &t);
+    buf_close(&replacement);
+    if (obstacle) return json_pack("{s:[s]}", "results", obstacle);
     return t.is_proposed ? json_pack("{s:o?}", "results", t.results) : NULL;
 }
 
@@ -71,6 +105,7 @@ struct action {
     json_t *messages; /* to take, each with the index of its row in `results` */
     json_t *results;
     struct answer *answer;
+    struct buf body; /* of a replacement */
 };
 
 struct target {
@@ -96,7 +131,13 @@ static const char *choose_target(const struct action *action, const json_t *mess
         json_object_get(json_object_get(json_object_get(message, "properties"), "headers"), "x-death");
     struct target target = {r->captures[0], text_at(r->body, "to"), action->sources.queue};
     struct refusal why;
-    if (slice_is(action->name, "return")) target.name = text_at(json_array_get(deaths, 0), "queue");
+    struct slice user_id = text_at(json_object_get(message, "properties"), "user_id");
+    bool replaces = slice_is(action->name, "replace");
+    if (replaces) target.name = r->captures[1];
+    if (slice_is(action->name, "return") || (replaces && json_is_true(json_object_get(r->body, "return"))))
+        target.name = text_at(json_array_get(deaths, 0), "queue");
+    /* Consumers trust that this user has written the body. */
+    if (replaces && user_id.data && !operation_check_user_id(r, target.vhost, user_id, &why)) return "other_user_id";
     if (!target.name.size) return "not_dead_lettered";
     json_put(row, "to", json_slice(target.name));
     if (target.name.size > UINT8_MAX) return "no_target";
@@ -104,7 +145,7 @@ static const char *choose_target(const struct action *action, const json_t *mess
         return "not_permitted";
     shard_call_any(node_shard(r->http->params.node, 0), find_target, &target);
     *id = target.id;
-    return target.id && target.id != action->sources.queue ? NULL : "no_target";
+    return target.id && (replaces || target.id != action->sources.queue) ? NULL : "no_target";
 }
 
 static json_t *read_message(const struct action *action, json_t *id, uint64_t position)
@@ -147,14 +188,20 @@ static bool prepare(struct action *action, json_t *id)
 static void audit_action(const struct action *action, size_t count, bool is_confirmed)
 {
     struct request *r = action->request;
-    struct audit_event *e = audit_begin(r, slice_is(action->name, "delete") ? "queue.messages.deleted"
-                                           : slice_is(action->name, "move") ? "queue.moved"
-                                                                            : "queue.messages.returned");
+    struct audit_event *e = audit_begin(r, slice_is(action->name, "delete")    ? "queue.messages.deleted"
+                                           : slice_is(action->name, "move")    ? "queue.moved"
+                                           : slice_is(action->name, "replace") ? "queue.message.replaced"
+                                                                               : "queue.messages.returned");
     json_t *number = json_number(count);
     e->unconfirmed = !is_confirmed;
     audit_event_put(e, "vhost", r->captures[0]);
     audit_event_put(e, "name", r->captures[1]);
+    const json_t *row = json_array_get(action->results, 0);
     if (slice_is(action->name, "move")) audit_put_json(e, "to", json_object_get(r->body, "to"));
+    if (slice_is(action->name, "replace")) {
+        audit_put_json(e, "id", json_object_get(row, "id"));
+        audit_put_json(e, "to", json_object_get(row, "to"));
+    }
     audit_put_json(e, "messages", number);
     audit_report(r, e);
     json_decref(number);
@@ -166,6 +213,14 @@ static bool take(const struct action *action)
     size_t count = json_array_size(action->messages), done = 0;
     if (!count) return true;
     json_t *task = json_pack("{s:s, s:O, s:O}", "work", "take", "source", action->source, "messages", action->messages);
+    if (slice_is(action->name, "replace")) {
+        struct buf text = {0};
+        base64_encode(&text, buf_slice(&action->body));
+        json_put(task, "body", json_slice(buf_slice(&text)));
+        json_set_u64(task, "from", json_get_u64(json_array_get(action->messages, 0), "place"));
+        json_set_u64(task, "end", json_get_u64(task, "from") + 1);
+        buf_close(&text);
+    }
     json_t *reply = leader_run(action->request->http, task, action->answer);
     json_t *results = json_object_get(reply, "results");
     bool is_known = json_array_size(results) == count;
@@ -180,16 +235,31 @@ static bool take(const struct action *action)
     return is_known;
 }
 
+static bool read_replacement(struct action *action, const json_t *ids)
+{
+    struct request *r = action->request;
+    struct answer *a = action->answer;
+    const json_t *returns = json_object_get(r->body, "return");
+    uint64_t size_max = u64_min(REPLACEMENT_BYTES_MAX, node_settings(r->http->params.node)->session.message_size_max);
+    if (!message_read_payload(r, &action->body, a)) return false;
+    if (cluster_level(r->http) < LEVEL_OF_VERSION_1_3) answer_bad(a, "replacing a body needs version 1.3; upgrade all nodes first");
+    else if (json_array_size(ids) != 1) answer_bad(a, "'ids' must list one message for the action replace");
+    else if (returns && !json_is_boolean(returns)) answer_bad(a, "'return' must be true or false");
+    else if (action->body.size > size_max) answer_bad(a, "the new body must not be larger than %llu bytes", (unsigned long long)size_max);
+    else return true;
+    return false;
+}
+
 static bool check_request(struct request *r, struct slice name, const json_t *ids, struct answer *a)
 {
-    bool moves = slice_is(name, "move") || slice_is(name, "return");
+    bool moves = slice_is(name, "move") || slice_is(name, "return") || slice_is(name, "replace");
     bool has_ids = json_array_size(ids) && json_array_size(ids) <= TAKE_MESSAGES_MAX;
     for (size_t i = 0; has_ids && i < json_array_size(ids); i++) {
         struct place place;
         has_ids = place_parse(json_array_get(ids, i), &place) && !*place.state;
     }
     if (moves && !caller_has(r, TAG_POLICYMAKER)) answer_error(a, 401, "not_authorised", "Not policymaker user");
-    else if (!moves && !slice_is(name, "delete")) answer_bad(a, "'action' must be delete, move or return");
+    else if (!moves && !slice_is(name, "delete")) answer_bad(a, "'action' must be delete, move, return or replace");
     else if (slice_is(name, "move") && !text_at(r->body, "to").size) answer_bad(a, "'to' must name a queue");
     else if (!has_ids)
         answer_bad(a, "'ids' must list 1 to %d ids of messages that browsing or a search has returned",
@@ -205,11 +275,11 @@ void api_messages_act(struct request *r, struct answer *a)
     if (!check_request(r, action.name, ids, a) || !source_list_open(&action.sources, r, false, a)) return;
     action.messages = json_array();
     action.results = json_array();
-    bool has_leader = true;
-    for (size_t i = 0; has_leader && i < json_array_size(ids); i++)
-        has_leader = prepare(&action, json_array_get(ids, i));
-    if (has_leader && take(&action)) answer_json(a, json_pack("{s:O}", "results", action.results));
-    else if (has_leader) answer_no_leader(a);
+    bool is_open = !slice_is(action.name, "replace") || read_replacement(&action, ids);
+    for (size_t i = 0; is_open && i < json_array_size(ids); i++) is_open = prepare(&action, json_array_get(ids, i));
+    if (is_open && take(&action)) answer_json(a, json_pack("{s:O}", "results", action.results));
+    else if (is_open) answer_no_leader(a);
+    buf_close(&action.body);
     json_decref(action.messages);
     json_decref(action.results);
     source_list_close(&action.sources);

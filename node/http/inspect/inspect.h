@@ -4,10 +4,17 @@
 
 #include "node/http/request/request.h"
 
+struct message_filter;
+
 /* Searches the queue in the path, or else the whole vhost. */
 void api_messages_search(struct request *r, struct answer *a);
 void api_messages_act(struct request *r, struct answer *a);
 void api_messages_trace(struct request *r, struct answer *a);
+
+/* Checks an object that may have only the filter keys of a search. Returns false if it has answered the request. */
+bool search_check_filter(const struct request *r, json_t *object, struct answer *a);
+/* Reads those keys. The filter borrows from `object`, and from `headers`, which the caller closes. */
+void search_read_filter(const json_t *object, struct buf *headers, struct message_filter *filter);
 
 /* MQTT's sessions and retained messages (docs/reference/http-api.md). */
 request_handler api_mqtt_sessions_list, api_mqtt_session_import, api_mqtt_session_delete;

@@ -5,7 +5,7 @@
 #include "node/sites/backup/export_found.h"
 #include "replication/sys/clock.h"
 
-enum { DEFAULT_COUNT = 20 };
+enum { DEFAULT_COUNT = 20, FILTER_KEYS = 5 /* the first of request_keys */ };
 
 static const struct request_key {
     const char *name;
@@ -15,10 +15,10 @@ static const struct request_key {
                     {"correlation_id", JSON_STRING, 1},
                     {"routing_key", JSON_STRING},
                     {"text", JSON_STRING, 1},
+                    {"headers", JSON_OBJECT},
                     {"cursor", JSON_STRING},
                     {"id", JSON_STRING},
                     {"encoding", JSON_STRING},
-                    {"headers", JSON_OBJECT},
                     {"states", JSON_ARRAY},
                     {"exact", JSON_TRUE},
                     {"export", JSON_TRUE},
@@ -28,13 +28,13 @@ static const struct request_key {
                     {"payload_offset", JSON_INTEGER, 0, UINT32_MAX}};
 
 /* A misspelt or empty filter must not match every message, because a script may go on to delete what it has found. */
-static bool check_key(const struct request *r, const char *name, const json_t *value, struct answer *a)
+static bool check_key(const struct request *r, size_t key_count, const char *name, const json_t *value, struct answer *a)
 {
     static const char *const types[] = {[JSON_STRING] = "a string",
                                         [JSON_OBJECT] = "an object",
                                         [JSON_ARRAY] = "a list",
                                         [JSON_TRUE] = "true or false"};
-    for (size_t i = 0; i < sizeof request_keys / sizeof *request_keys; i++) {
+    for (size_t i = 0; i < key_count; i++) {
         const struct request_key *key = &request_keys[i];
         if (strcmp(key->name, name) != 0) continue;
         if (key->type == JSON_INTEGER) return body_number(r, name, key->min, key->max, &(uint64_t){0}, a);
@@ -51,20 +51,32 @@ static bool check_key(const struct request *r, const char *name, const json_t *v
     return false;
 }
 
-static bool check_request(const struct request *r, struct answer *a)
+static bool check_keys(const struct request *r, size_t key_count, json_t *object, struct answer *a)
 {
-    const json_t *headers = json_object_get(r->body, "headers"), *value;
-    struct slice encoding = body_text(r, "encoding", "auto");
+    const json_t *headers = json_object_get(object, "headers"), *value;
     struct buf table = {0};
     const char *name;
-    json_object_foreach(r->body, name, value)
+    json_object_foreach(object, name, value)
     {
-        if (!check_key(r, name, value, a)) return false;
+        if (!check_key(r, key_count, name, value, a)) return false;
     }
     bool has_valid_headers = !headers || table_of_json(&table, headers);
     buf_close(&table);
     if (!has_valid_headers) answer_bad(a, "'headers' cannot be converted to an AMQP field table");
-    else if (!slice_is(encoding, "auto") && !slice_is(encoding, "base64"))
+    return has_valid_headers;
+}
+
+bool search_check_filter(const struct request *r, json_t *object, struct answer *a)
+{
+    if (!json_is_object(object)) answer_bad(a, "'filter' must be an object");
+    return json_is_object(object) && check_keys(r, FILTER_KEYS, object, a);
+}
+
+static bool check_request(const struct request *r, struct answer *a)
+{
+    struct slice encoding = body_text(r, "encoding", "auto");
+    if (!check_keys(r, sizeof request_keys / sizeof *request_keys, r->body, a)) return false;
+    if (!slice_is(encoding, "auto") && !slice_is(encoding, "base64"))
         answer_bad(a, "'encoding' must be auto or base64");
     else if (!message_states_of(json_object_get(r->body, "states")))
         answer_bad(a, "'states' must list some of ready, unacked, retry, stream, forwarding, arriving, delayed, half, "

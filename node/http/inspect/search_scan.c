@@ -33,6 +33,13 @@ unsigned message_states_of(const json_t *names)
     return states;
 }
 
+void search_read_filter(const json_t *object, struct buf *headers, struct message_filter *filter)
+{
+    if (json_object_get(object, "headers")) table_of_json(headers, json_object_get(object, "headers"));
+    *filter = (struct message_filter){text_at(object, "message_id"), text_at(object, "correlation_id"),
+                                      text_at(object, "routing_key"), buf_slice(headers), text_at(object, "text")};
+}
+
 struct search {
     struct scan scan;
     const json_t *source, *request;
@@ -213,9 +220,7 @@ json_t *search_here(struct http *h, const json_t *task)
                        .routed_to = json_get_u64(task, "routed_to")};
     struct buf headers = {0};
     if (!scan_open(&s.scan, h, task)) return NULL;
-    if (json_object_get(request, "headers")) table_of_json(&headers, json_object_get(request, "headers"));
-    s.filter = (struct message_filter){text_at(request, "message_id"), text_at(request, "correlation_id"),
-                                       text_at(request, "routing_key"), buf_slice(&headers), text_at(request, "text")};
+    search_read_filter(request, &headers, &s.filter);
     s.found = json_array();
     while (scan_next_batch(&s.scan) && search_batch(&s)) continue;
     if (s.incomplete.count) shard_call_any(s.scan.shard, find_details, &s);

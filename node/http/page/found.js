@@ -5,8 +5,9 @@ import {ask, button} from "./actions.js";
 import {connectionLink} from "./connections.js";
 import {bytes, count, h, plain, put, when} from "./dom.js";
 import {exchangeLink, queueLink} from "./exchanges.js";
+import {formParts} from "./forms.js";
 import {inspect, messageView, saveBody} from "./message.js";
-import {bodyBytes} from "./payload.js";
+import {bodyBytes, toBase64} from "./payload.js";
 import {runSteps} from "./progress.js";
 
 const DOWNLOAD_CHUNK_BYTES = 4 * 1024 * 1024; // The API returns at most so much of a body at once.
@@ -19,6 +20,8 @@ const FAILURES = {
     not_dead_lettered: "This message has no dead-letter history.",
     no_target: "The destination queue does not exist, or the message is already in it.",
     not_permitted: "You have no write permission on the destination queue.",
+    other_user_id: "The user_id of this message names another user, so you need the impersonator tag.",
+    invalid_body: "This AMQP 1.0 message has no data section. The new body must be an encoded section of the same kind.",
 };
 
 const isRemovable = message => ["ready", "retry"].includes(message.state);
@@ -36,12 +39,14 @@ function originOf(message) {
 export async function foundMessages(messages, scope) {
     if (!messages.length) return [];
     const {vhost, may} = scope;
-    const permits = await checkPermissions(vhost, messages.map(originOf).filter(Boolean).map(origin => ["write", "queue", origin]));
+    const queues = new Set(messages.flatMap(message => [originOf(message), isRemovable(message) && message.queue]).filter(Boolean));
+    const permits = await checkPermissions(vhost, [...queues].map(queue => ["write", "queue", queue]));
     return messages.map(message => {
         const remove = isRemovable(message) && may.actOnMessages;
         const move = remove && may.manage(vhost) && may.onSomeName("write", vhost);
         const sendBack = move && originOf(message) !== "" && permits("write", "queue", originOf(message));
-        return foundMessage(message, scope, {remove, move, sendBack});
+        const replace = move && permits("write", "queue", message.queue);
+        return foundMessage(message, scope, {remove, move, sendBack, replace});
     });
 }
 
@@ -78,12 +83,13 @@ function stateFacts(message, vhost) {
 }
 
 function actions(message, scope, offers, state) {
-    const [tools, status] = [h("div", {className: "tools"}), h("div", {role: "status"})];
+    const [tools, editor, status] = [h("div", {className: "tools"}), h("div"), h("div", {role: "status"})];
     const say = (level, ...text) => put(status, h("div", {className: `said ${level}`}, text));
-    async function act(action, to) {
-        const {results: [outcome]} = await call("POST", path("queues", scope.vhost, message.queue, "messages"), {action, to, ids: [message.id]});
+    async function act(action, more) {
+        const {results: [outcome]} = await call("POST", path("queues", scope.vhost, message.queue, "messages"), {action, ...more, ids: [message.id]});
         if (outcome.result !== "done") return say("bad", FAILURES[outcome.result] ?? outcome.result);
         tools.remove();
+        put(editor);
         if (action === "delete") {
             state.textContent = "deleted";
             say("good", "Message deleted.");
@@ -91,15 +97,15 @@ function actions(message, scope, offers, state) {
             state.textContent = "forwarding";
             say("warn", "The message has left this queue, but may still wait for ", queueLink(scope.vhost, outcome.to), ". It arrives once that queue accepts it.");
         } else {
-            state.textContent = "moved";
-            say("good", "Message moved to ", queueLink(scope.vhost, outcome.to), ".");
+            state.textContent = action === "replace" ? "replaced" : "moved";
+            say("good", action === "replace" ? "Body replaced. The message is now at the end of " : "Message moved to ", queueLink(scope.vhost, outcome.to), ".");
         }
         scope.onChange?.();
         document.dispatchEvent(new Event("changed"));
     }
     function move() {
         const to = prompt(`Move this message from queue ${message.queue} in virtual host ${scope.vhost} to which queue?`)?.trim();
-        return to && act("move", to);
+        return to && act("move", {to});
     }
     const origin = originOf(message);
     function sendBack() {
@@ -115,9 +121,27 @@ function actions(message, scope, offers, state) {
         offers.sendBack && button(`Send back to ${origin}`, sendBack),
         offers.move && button("Move", move),
         button("Download body", () => download(message, scope, status)),
+        (offers.replace || offers.sendBack) && button("Replace body", () => put(editor, replaceForm(message, scope, offers, act))),
         offers.remove && button("Delete message", remove, true),
     );
-    return h("div", {}, tools, status);
+    return h("div", {}, tools, editor, status);
+}
+
+/** Returns the form that replaces a body. A text area would change a body that is cut, is binary or has carriage returns. */
+function replaceForm(message, scope, offers, act) {
+    const isEditable = message.payload_encoding !== "base64" && bodyBytes(message).length === message.payload_bytes && !message.payload.includes("\r");
+    const targets = [offers.sendBack && originOf(message), offers.replace && message.queue].filter(Boolean);
+    const fields = [
+        isEditable && {name: "text", label: "New body", type: "lines", value: message.payload},
+        {name: "file", label: isEditable ? "Or from a file" : "New body", type: "file", required: !isEditable},
+        {name: "to", label: "Put it at the end of queue", options: targets},
+    ];
+    return formParts(fields.filter(Boolean), "Save new body", async ({text, file, to}) => {
+        ask(`Replace the body of this message, and put it at the end of queue ${to}`, scope.vhost, "The old body is deleted permanently.");
+        const body = file ? {payload: await toBase64(file), payload_encoding: "base64"} : {payload: text, payload_encoding: "string"};
+        await act("replace", {...body, return: to !== message.queue});
+        return null;
+    });
 }
 
 /** Returns true if messages that have left the queue still wait for their destinations after a moment. */

@@ -13,6 +13,9 @@ export function bodyBytes({payload, payload_encoding: encoding}) {
     return new Uint8Array(characters.length).map((zero, at) => characters.charCodeAt(at));
 }
 
+/** Returns the bytes of a file in base64. */
+export const toBase64 = async file => btoa(Array.from(new Uint8Array(await file.arrayBuffer()), byte => String.fromCharCode(byte)).join(""));
+
 /** Returns {format, text, size, data} for a message of the API. `size` is below `payload_bytes` if the body was cut. */
 export function formatPayload(message) {
     const data = bodyBytes(message).subarray(0, SHOWN_BYTES_MAX);

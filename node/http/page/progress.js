@@ -4,7 +4,8 @@ import {h, put} from "./dom.js";
 
 /**
  * Calls `step` until it returns {isLast: true}, the user stops it, or `place` leaves the page. Each step also returns
- * `done`, `total` and a `text`, which `place` shows meanwhile. Returns false if it was stopped, and throws what `step` throws.
+ * `done`, `total` and a `text`, which `place` shows meanwhile, and optionally a `pauseMs` before the next step.
+ * Returns false if it was stopped, and throws what `step` throws.
  */
 export async function runSteps(place, step) {
     let isStopped = false;
@@ -13,10 +14,11 @@ export async function runSteps(place, step) {
     put(place, h("div", {className: "tools"}, button("Stop", () => (isStopped = true)), bar, label));
     try {
         do {
-            const {isLast, done, total, text} = await step();
+            const {isLast, done, total, text, pauseMs} = await step();
             if (isLast) return true;
             Object.assign(bar, {max: Math.max(total, done, 1), value: done});
             label.textContent = text;
+            if (pauseMs > 0) await new Promise(resolve => setTimeout(resolve, pauseMs));
         } while (!isStopped && place.isConnected);
         return false;
     } finally {

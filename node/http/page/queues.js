@@ -14,7 +14,7 @@ import {timeChart} from "./chart.js";
 import {events, perSecond, rangePicker, withHistory} from "./history.js";
 import {discardedCard, removals} from "./ledger.js";
 import {behind, isLog, logCards, logReaders, readForm, totalOf} from "./log.js";
-import {moveForm, purgeButton, unparkForm} from "./move.js";
+import {moveForm, purgeButton, returnForm, unparkForm} from "./move.js";
 import {nodeLink} from "./node.js";
 import {paged} from "./paging.js";
 import {publishForm} from "./publish.js";
@@ -297,6 +297,7 @@ export async function queue([vhost, name], context) {
         offers.publish && q.paused !== "publishes" && q.paused !== "both" && publishForm(vhost, "", name),
         offers.read && (isLog(q) ? readForm(place) : getForm(vhost, name)),
         offers.move && !isLog(q) && moveForm(q),
+        offers.move && !isLog(q) && returnForm(q),
         offers.move && canReplay(q) && replayForm(q),
         offers.unpark && unparkForm(q),
         h(

@@ -25,6 +25,14 @@ static bool entry_is(struct slice entry, struct slice queue, struct slice reason
     return slice_equal(text_of(entry, "queue"), queue) && slice_equal(text_of(entry, "reason"), reason);
 }
 
+struct slice deaths_latest_queue(struct slice headers)
+{
+    struct amqp_value deaths, latest;
+    if (!amqp_table_find(headers, "x-death", &deaths) || deaths.type != 'A') return (struct slice){0};
+    struct reader r = reader_of(deaths.bytes);
+    return amqp_array_next(&r, &latest) && latest.type == 'F' ? text_of(latest.bytes, "queue") : (struct slice){0};
+}
+
 /* --- counts --- */
 
 /* Digits count, too: some clients make text of all headers. */

@@ -22,6 +22,9 @@ struct death_event {
  * the message; returns how many are from here on. */
 uint64_t deaths_put(struct buf *table, const struct death_event *e, uint64_t recent);
 
+/* Returns the queue of the latest death, which borrows from `headers`. It is empty if there is none. */
+struct slice deaths_latest_queue(struct slice headers);
+
 /* What `copies` (struct content, bcc) say of it; 0: nothing. */
 uint64_t deaths_recent(struct slice copies);
 /* The copies of a dead letter: those of the original, if they still count, behind the number. */

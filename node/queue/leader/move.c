@@ -47,9 +47,10 @@ static uint64_t count_own_waiting(const struct host *h, const struct mover *move
 }
 
 /* Returns false while its content is being read, or while it may have expired. A move would restart its TTL. */
-static bool judge(struct host *h, struct mover *mover, const struct waiting_message *w, bool *wanted)
+static bool judge(struct host *h, struct mover *mover, const struct waiting_message *w, bool *wanted, uint64_t *target)
 {
     *wanted = true;
+    *target = mover->target;
     if (queue_machine_doubts_page(h->queues, mover->queue, w->place)) return false;
     if (!mover->wants && mover->target) return true;
     struct part content = w->content.blob ? w->content : store_cached(h->store, w->location);
@@ -59,7 +60,8 @@ static bool judge(struct host *h, struct mover *mover, const struct waiting_mess
     }
     *wanted = !mover->wants || mover->wants(mover->arg, part_slice(content));
     if (!*wanted || mover->target) return true;
-    *wanted = has_destination(h, mover, part_slice(content));
+    if (mover->choose_target && !mover->choose_target(mover->arg, h->broker, part_slice(content), target)) return false;
+    *wanted = mover->choose_target ? *target != 0 : has_destination(h, mover, part_slice(content));
     mover->without_destination += !*wanted;
     return true;
 }
@@ -99,6 +101,27 @@ static size_t leave_out_arrivals(struct host *h, struct mover *mover, const stru
     return earlier;
 }
 
+static bool is_at_limit(const struct mover *mover)
+{
+    return mover->moved_max && mover->moved + mover->proposed.count >= mover->moved_max;
+}
+
+/* Proposes one command for each run of messages with the same target. */
+static void propose(struct host *h, const struct mover *mover, const uint64_t *targets)
+{
+    struct command_move run = mover->proposed;
+    run.queue = mover->queue;
+    run.count = 0;
+    for (uint32_t i = 0; i < mover->proposed.count; i++) {
+        run.target = targets[i];
+        run.places[run.count++] = mover->proposed.places[i];
+        if (i + 1 < mover->proposed.count && targets[i + 1] == run.target) continue;
+        command_move_encode(host_system_writer(h), &run);
+        run.count = 0;
+    }
+    host_system_flush(h);
+}
+
 bool broker_announce_forwarding(struct broker *b, uint32_t group, uint64_t *next_ms)
 {
     if (!custody_overlooks_forwarding(b->params.topology, group)) return true;
@@ -118,7 +141,7 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     if (!count_moved(h, mover)) return MOVER_WAITS;
     mover->safe_place = mover->place;
     if (mover->place == MOVE_PLACE_END) return awaits_arrival(h, mover, &stat) ? MOVER_WAITS : MOVER_DONE;
-    if (mover->stops) {
+    if (mover->stops || is_at_limit(mover)) {
         mover->waiting = count_own_waiting(h, mover, &stat);
         return MOVER_DONE;
     }
@@ -130,15 +153,13 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     size_t count = queue_machine_waiting(h->queues, mover->queue, &next, messages, MOVE_PLACES_MAX), looked = 0;
     if (!count && next != MOVE_PLACE_END) return MOVER_WAITS; /* A damaged index: another replica takes over. */
     count = leave_out_arrivals(h, mover, messages, count, &next);
-    mover->proposed.queue = mover->queue;
-    mover->proposed.target = mover->target;
-    for (bool wanted; looked < count && judge(h, mover, &messages[looked], &wanted); looked++)
+    uint64_t targets[MOVE_PLACES_MAX];
+    for (bool wanted; looked < count && !is_at_limit(mover); looked++) {
+        if (!judge(h, mover, &messages[looked], &wanted, &targets[mover->proposed.count])) break;
         if (wanted) mover->proposed.places[mover->proposed.count++] = messages[looked].place;
+    }
     mover->looked += looked;
     mover->place = looked < count ? messages[looked].place : next;
-    if (mover->proposed.count) {
-        command_move_encode(host_system_writer(h), &mover->proposed);
-        host_system_flush(h);
-    }
+    if (mover->proposed.count) propose(h, mover, targets);
     return looked ? MOVER_ON : count ? MOVER_WAITS : MOVER_ON;
 }

@@ -15,13 +15,17 @@ struct mover {
     uint32_t group;
     uint64_t queue, target; /* Without a target, `queue` is a parking queue, and what has a destination is sent on. */
     bool (*wants)(void *arg, struct slice content); /* an encoded content; NULL: all are wanted */
+    /* Optional, in place of `target`: sets the target of one wanted message, or 0 if it stays. If it returns false, the
+     * move waits in front of that message. */
+    bool (*choose_target)(void *arg, struct broker *b, struct slice content, uint64_t *target);
     void *arg;
+    uint64_t moved_max;           /* the move stops after so many; 0: no limit */
     uint64_t place;               /* goes on from here: 0 at first, MOVE_PLACE_END: all were looked at */
     uint64_t safe_place;          /* all before it that were wanted have left the queue */
     uint64_t tail;                /* the end of the current priority when the move reached it; 0: not yet set */
     bool stops;                   /* no more after those that are proposed */
     uint64_t looked, moved;       /* counted so far */
-    uint64_t without_destination; /* parked messages that were wanted, but have to stay */
+    uint64_t without_destination; /* messages that were wanted, but have to stay */
     uint64_t waiting;             /* messages that the target has yet to accept */
     uint64_t arrival_deadline_ms; /* until then the last messages are awaited at the target; 0: not yet set */
     uint64_t announce_ms;         /* for broker_announce_forwarding() */

@@ -1,4 +1,4 @@
-/* Deletes or moves single messages that an operator has chosen. From feature level 10 on.
+/* Deletes, moves or replaces single messages that an operator has chosen. From feature level 10 on.
  *
  * Thread: the machine's. */
 #ifndef WARREN_NODE_QUEUE_TAKE_H
@@ -21,6 +21,8 @@ struct command_take {
         uint64_t place;  /* as in move.h */
         uint64_t target; /* 0: delete it */
     } messages[TAKE_MESSAGES_MAX];
+    /* From level 16 on, and only for one message that is moved: the encoded content that its target gets in its place. */
+    struct slice replacement;
 };
 
 enum take_result { TAKE_DONE, TAKE_GONE, TAKE_UNACKED };
@@ -31,7 +33,7 @@ struct take_outcome {
 };
 
 void command_take_encode(struct chunk_writer *w, const struct command_take *c);
-void take_apply(struct queue_machine *m, const struct command *command, struct effects *effects);
+void take_apply(struct queue_machine *m, const struct command *command, struct part chunk, struct effects *effects);
 /* Returns NULL unless the request is among the last ones that this replica has applied. Borrowed until the next entry. */
 const struct take_outcome *queue_machine_take_outcome(const struct queue_machine *m, uint64_t request);
 

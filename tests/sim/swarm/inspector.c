@@ -1,8 +1,9 @@
-/* An operator who browses a queue, and then deletes or moves one of its messages. Browsing must show only messages that
+/* An operator who browses a queue, and then deletes, moves or replaces one of its messages. Browsing must show only messages that
  * were published, in order, and must not change the replica's digest. */
 #include "node/queue/inspect/batch.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/machine/take.h"
+#include "router/members.h"
 #include "tests/sim/swarm/swarm.h"
 #include "tests/sim/swarm/wire.h"
 
@@ -78,20 +79,25 @@ static void begin(struct inspector *i)
     start_batch(i);
 }
 
-static void take(struct inspector *i, const struct message *message, uint64_t place)
+static void take(struct inspector *i, const struct message *message, uint64_t place, const struct content *content)
 {
     struct swarm *s = i->s;
     struct broker *b = s->w == i->cluster ? inspector_find_leader(s, i->request.group) : NULL;
     struct host *h = b ? host_of_led_group(b, i->request.group) : NULL;
     if (!h || host_term(h) != i->term || !topology_queue_by_id(broker_topology(b), i->request.source.queue)) return;
     unsigned to = plan_draw_queue(&s->plan, s->plan.queues[i->queue].vhost, s->random);
-    const struct queue_record *target = to != i->queue && s->plan.uses[USE_MOVES] ? find_queue(s, b, to) : NULL;
+    /* The new content equals the old one, so the model holds a replacement to the rules of a move. It can stay in its queue. */
+    bool replaces = topology_level(broker_topology(b)) >= LEVEL_OF_VERSION_1_3 && message->id % 2;
+    const struct queue_record *target = (to != i->queue || replaces) && s->plan.uses[USE_MOVES] ? find_queue(s, b, to) : NULL;
+    struct buf replacement = {0};
+    if (target && replaces) content_encode(&replacement, content);
     struct event *e = history_begin(&s->history, target ? EVENT_MOVE : EVENT_PURGE, i->queue);
     e->object = to;
     e->only_id = message->id;
-    world_say(s->w, "the inspector %s message %u", target ? "moves" : "deletes", message->id);
+    world_say(s->w, "the inspector %s message %u", !target ? "deletes" : replaces ? "replaces" : "moves", message->id);
     command_take_encode(host_system_writer(h),
-                        &(struct command_take){1, i->request.source.queue, 1, {{place, target ? target->id : 0}}});
+                        &(struct command_take){1, i->request.source.queue, 1, {{place, target ? target->id : 0}}, buf_slice(&replacement)});
+    buf_close(&replacement);
     host_system_flush(h);
     history_end(&s->history, e);
 }
@@ -100,7 +106,7 @@ static void examine(struct inspector *i)
 {
     struct swarm *s = i->s;
     struct browsed_message found;
-    struct content content;
+    struct content content, chosen_content;
     const struct message *chosen = NULL;
     uint64_t place = 0, count = 0;
     while (batch_next_message(i->batch, slice_str(""), &found, &content)) {
@@ -109,10 +115,11 @@ static void examine(struct inspector *i)
         if (wire_read_properties(content.properties, &(struct delivery){0})) continue; /* a status check */
         const struct message *message = wire_read_body(&s->history, content.body);
         if (!message) world_fail(s->w, "browsing shows a message that nobody has published");
-        if (found.state < MESSAGE_STREAM && !random_below(s->random, ++count)) chosen = message, place = found.position;
+        if (found.state < MESSAGE_STREAM && !random_below(s->random, ++count))
+            chosen = message, place = found.position, chosen_content = content;
     }
     i->request.from = batch_end(i->batch);
-    if (chosen && random_percent(s->random, ACTION_PERCENT)) take(i, chosen, place);
+    if (chosen && random_percent(s->random, ACTION_PERCENT)) take(i, chosen, place, &chosen_content);
 }
 
 void inspector_tick(struct inspector *i)

@@ -68,6 +68,15 @@ static bool has_odd_id(void *arg, struct slice encoded)
     return content_decode(encoded, &content) && content.body.size && content.body.data[0] % 2;
 }
 
+/* Chooses the target of each message, as a return does. */
+static bool choose_if_odd(void *arg, struct broker *b, struct slice encoded, uint64_t *target)
+{
+    const struct mover_client *m = arg;
+    (void)b;
+    *target = has_odd_id(NULL, encoded) ? m->replayer.target : 0;
+    return true;
+}
+
 static void draw_command(struct mover_client *m)
 {
     struct swarm *s = m->s;
@@ -104,6 +113,8 @@ static void begin_attempt(struct mover_client *m, const struct sim_node *n)
     if (!source || !target || !leads(n, source->group)) return;
     bool (*wants)(void *, struct slice) = m->odd_only ? has_odd_id : NULL;
     m->mover = (struct mover){.group = source->group, .queue = source->id, .target = target->id, .wants = wants};
+    if (m->odd_only && m->attempts_left % 2 == 0)
+        m->mover = (struct mover){.group = source->group, .queue = source->id, .choose_target = choose_if_odd, .arg = m};
     m->replayer = (struct replayer){.group = source->group,
                                     .queue = source->id,
                                     .target = target->id,

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The browser's part of test_page_find.py: `page_find.py BASE_URL order|browsing|cluster`."""
+"""The browser's part of test_page_find.py and test_send_back.py: `page_find.py BASE_URL order|send_back|browsing|cluster`."""
 
 import pathlib
 import tempfile
@@ -64,6 +64,26 @@ def order(tour):
     tour.press("Send back to orders")
     tour.shows("Message moved to orders.")
     tour.until("the move in the timeline", lambda: "moved" in events(tour))
+
+
+def send_back(tour):
+    tour.go("queue/%2F/dead", "Queue dead")
+    search(tour, "poison")
+    tour.shows("Found 1.")
+    tour.press("Replace body")
+    use(tour, ".found textarea", lambda field: (field.clear(), field.send_keys("cured")))
+    tour.press("Save new body")
+    tour.shows("Body replaced.")
+    form = tour.fold_out("Send dead letters back")
+    for name, value in ("value", "m"), ("rate", "5"):
+        form.find_element(By.NAME, name).send_keys(value)
+    use(tour, "[data-live^='Send dead'] .send button", tour.click)
+    tour.until("the question", tour.agree)
+    tour.shows("Messages moved: ")
+    tour.press("Stop")
+    tour.shows("Stopped.")
+    tour.press("Continue")
+    tour.shows("Messages moved: 30.", "Not dead letters, and left here: 1.")
 
 
 def stop_and_continue(tour):
@@ -152,4 +172,4 @@ def cluster(tour):
 
 
 if __name__ == "__main__":
-    run({"order": order, "browsing": browsing, "cluster": cluster})
+    run({"order": order, "send_back": send_back, "browsing": browsing, "cluster": cluster})

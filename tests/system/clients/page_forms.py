@@ -32,6 +32,7 @@ SAMPLES = {
     "Publish message": {"key": "spare", "payload": "x"},
     "Get messages": {"ackmode": "ack_requeue_false"},
     "Move messages to another queue": {"to": "spare"},
+    "Send dead letters back": {},
     "Replay messages": {"to": "spare"},
     "Reset offsets": {"to": "earliest"},
     "Export definitions": {},
@@ -51,7 +52,7 @@ SAMPLES = {
 CLUSTER_FORMS = {"Export definitions", "Import definitions", "Rename the cluster", "Add / update a user", "Add a new virtual host",
                  "Set / update a user limit"}
 NOT_OVERWRITING = {"Add a new queue", "Add a new exchange", "Rename the cluster"}   # The API refuses a different queue or exchange.
-ASKING_FORMS = {"Move messages to another queue", "Replay messages"}   # and every form with an ack mode
+ASKING_FORMS = {"Move messages to another queue", "Send dead letters back", "Replay messages"}   # and every form with an ack mode
 HARMLESS_BUTTONS = {"Edit", "Scrub now", "Oldest", "Newest", "◀ Older", "Newer ▶", "◀", "▶"}
 COUNTING_BUTTONS = {"Purge messages", "Delete this queue", "Delete this exchange", "Unbind", "Delete group", "Pause deliveries"}
 CLUSTER_OBJECTS = re.compile(r"(users|user-limits|rebalance)/|vhosts/[^/]*$")

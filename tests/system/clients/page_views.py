@@ -13,7 +13,7 @@ BIND_EXCHANGE = "Add a binding from this exchange"
 ORDERS = ("queue/%2F/orders", "Queue orders")
 OFFERS = {
     "guest": {
-        ORDERS: {BIND, "Unbind", PUBLISH, GET, MOVE, "Pause deliveries", "Pause publishes", PURGE, DELETE},
+        ORDERS: {BIND, "Unbind", PUBLISH, GET, MOVE, "Send dead letters back", "Pause deliveries", "Pause publishes", PURGE, DELETE},
         ("queue/%2F/log", "Queue log"): {BIND, PUBLISH, GET, "Replay messages", "Pause publishes", DELETE},
         ("queue/%2F/private", "Queue private"): {PUBLISH, "Pause deliveries", "Pause publishes"},
         ("exchange/%2F/amq.topic", "Exchange amq.topic"): {BIND_EXCHANGE, "Unbind", PUBLISH},

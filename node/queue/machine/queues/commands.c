@@ -294,7 +294,7 @@ static void limit(struct queue_machine *m, struct machine_port *port, const stru
     machine_port_deliver(m, port, effects);
 }
 
-static bool apply_of_system(struct queue_machine *m, const struct command *command, struct effects *effects)
+static bool apply_of_system(struct queue_machine *m, const struct command *command, struct part chunk, struct effects *effects)
 {
     struct command_node_down down;
     struct command_node_silent silent;
@@ -310,7 +310,7 @@ static bool apply_of_system(struct queue_machine *m, const struct command *comma
         selections_apply(m, command, effects);
         return true;
     case COMMAND_TAKE:
-        take_apply(m, command, effects);
+        take_apply(m, command, chunk, effects);
         return true;
     case COMMAND_MOVE:
         move_messages(m, command, effects);
@@ -337,7 +337,7 @@ bool queues_apply(struct queue_machine *m, struct machine_port *port, const stru
         transaction_apply(m, port, command, effects);
         return true;
     }
-    if (!port) return apply_of_system(m, command, effects);
+    if (!port) return apply_of_system(m, command, chunk, effects);
     CHECK(port->base.applied == command->number);
     switch (command->type) {
     case COMMAND_MODIFY:

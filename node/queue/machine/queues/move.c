@@ -1,3 +1,4 @@
+#include "node/queue/machine/core/largest.h"
 #include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/traces/traces.h"
@@ -46,25 +47,31 @@ static struct level *level_at(const struct queue *q, uint64_t place)
 /* --- carried out --- */
 
 static void take_and_submit(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot,
-                            struct pending_message *d, struct effects *effects)
+                            struct pending_message *d, const struct stored *replacement, struct effects *effects)
 {
     uint8_t level = move_place_priority(place);
     d->source = q->id;
     d->annotations = annotations_take(q, dedup_place(level, move_place_number(place)));
     d->kept.content = queue_take(q, level, move_place_number(place), slot);
+    if (replacement) {
+        stored_drop(&d->kept.content, m->store);
+        d->kept.content = stored_copy(m, replacement);
+        largest_note(m, replacement->size);
+        m->unsaved_weight += replacement->size + MESSAGE_OVERHEAD;
+    }
     pending_submit(m, d, effects);
     if (q->parts.trace) trace_departure(m, q, d, trace_position(level, move_place_number(place)));
 }
 
 void move_message(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot, uint64_t target,
-                  struct effects *effects)
+                  const struct stored *replacement, struct effects *effects)
 {
     uint8_t targets[8];
     for (unsigned i = 0; i < sizeof targets; i++) targets[i] = (uint8_t)(target >> 8 * i);
     struct pending_message *d = pending_create(PENDING_MOVED);
     pending_set_destination(d, (struct slice){0}, (struct slice){0});
     pending_set_targets(d, slice_of(targets, sizeof targets));
-    take_and_submit(m, q, place, slot, d, effects);
+    take_and_submit(m, q, place, slot, d, replacement, effects);
 }
 
 static void resume_message(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot,
@@ -73,7 +80,7 @@ static void resume_message(struct queue_machine *m, struct queue *q, uint64_t pl
     struct pending_message *d = pending_create(PENDING_RESUMED);
     d->owner = c->vhost_id;
     pending_set_destination(d, c->vhost, c->name);
-    take_and_submit(m, q, place, slot, d, effects);
+    take_and_submit(m, q, place, slot, d, NULL, effects);
 }
 
 void move_messages(struct queue_machine *m, const struct command *command, struct effects *effects)
@@ -84,7 +91,7 @@ void move_messages(struct queue_machine *m, const struct command *command, struc
         struct level *l = level_at(q, c.places[i]);
         struct slot *slot = l ? level_slot(l, move_place_number(c.places[i]), m->store) : NULL;
         if (!slot || slot->state != SLOT_READY) continue;
-        if (c.target) move_message(m, q, c.places[i], slot, c.target, effects);
+        if (c.target) move_message(m, q, c.places[i], slot, c.target, NULL, effects);
         else resume_message(m, q, c.places[i], slot, &c, effects);
     }
     if (q && lookahead_is_limited(q)) queue_deliver(m, q, effects);

@@ -487,8 +487,9 @@ void state_limits_encode(const struct queue_machine *m, struct buf *b, struct fi
 void state_limits_restore(struct queue_machine *m, struct reader *r);
 
 /* --- move.c --- */
+/* The target gets a copy of `replacement` in place of the message's content, unless that is NULL. */
 void move_message(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot, uint64_t target,
-                  struct effects *effects);
+                  const struct stored *replacement, struct effects *effects);
 void move_messages(struct queue_machine *m, const struct command *command, struct effects *effects);
 
 /* --- fork.c --- */
