@@ -13,6 +13,13 @@ groups:
         annotations:
           summary: 'No node of the job {{ $labels.job }} answers Prometheus'
           description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'
+      # This rule overlaps many of the others. Its severity is the finding's.
+      - alert: WarrenFinding
+        expr: max by (job, namespace, kind, severity) (warren_findings) > 0
+        for: 2m
+        annotations:
+          summary: 'The cluster of the job {{ $labels.job }} has the finding {{ $labels.kind }}'
+          description: 'Run warrenctl doctor for the object, the cause and the remedy. See docs/reference/monitoring.md#findings'
       - alert: WarrenMajorityLost
         expr: warren_members_up <= warren_members / 2
         for: 15s

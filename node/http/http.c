@@ -13,6 +13,7 @@
 #include "node/http/api/configured_links.h"
 #include "node/http/api/set_aside_watch.h"
 #include "node/http/definitions/boot.h"
+#include "node/http/findings/findings.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/request/budget.h"
 #include "node/http/routes.h"
@@ -48,6 +49,7 @@ int http_open(struct http **out, const struct http_params *params, struct err *e
     int code = 0;
     if (params->definitions) boot_open(&h->boot, h, params->definitions);
     h->set_aside_watch = set_aside_watch_open(h);
+    h->findings = findings_open(h);
     h->peers = peers_open(h, question_answer, question_list);
     sampler_start(h->sampler);
     set_aside_watch_start(h->set_aside_watch);
@@ -121,6 +123,7 @@ void http_close(struct http *h)
     sampler_stop(h->sampler);
     set_aside_watch_stop(h->set_aside_watch);
     peers_close(h->peers);
+    findings_close(h->findings);
     set_aside_watch_close(h->set_aside_watch);
     restore_inbox_close(h->restore_inbox);
     sampler_close(h->sampler);

@@ -18,6 +18,7 @@
 #include "node/http/api/set_aside_watch.h"
 #include "node/http/api/streams.h"
 #include "node/http/definitions/boot.h"
+#include "node/http/findings/findings.h"
 #include "node/http/inspect/inspect.h"
 #include "node/http/request/view.h"
 #include "node/http/routes.h"
@@ -82,6 +83,7 @@ json_t *question_answer(struct http *h, struct slice question)
     struct view view = view_of_line(rest); /* of those that have one */
     if (slice_is(word, "sessions")) return sessions_here(h, rest);
     if (slice_is(word, "node")) return node_here(h, &view);
+    if (slice_is(word, FINDINGS_QUESTION)) return findings_here(h->findings);
     if (slice_is(word, "memory")) return memory_survey_of_question(h, rest);
     if (slice_is(word, "reset attempts")) {
         if (slice_is(rest, node_settings(h->params.node)->name)) node_attempts_reset(h);

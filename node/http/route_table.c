@@ -14,6 +14,7 @@
 #include "node/http/api/placement.h"
 #include "node/http/api/recovery.h"
 #include "node/http/definitions/definitions.h"
+#include "node/http/findings/findings.h"
 #include "node/http/inspect/inspect.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/request/request.h"
@@ -247,6 +248,7 @@ const struct route_entry route_table[] = {
 
     /* --- Health checks --- */
     {"/api/aliveness-test/{}", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_aliveness_test},
+    {"/api/findings", TAG_MANAGEMENT, GET = api_findings_list}, /* of our own */
     {"/api/healthchecks/node", TAG_MONITORING, GET = api_check_node},
     {"/api/healthchecks/node/{}", TAG_MONITORING, GET = api_check_node},
     {"/api/health/checks/alarms", TAG_MANAGEMENT, GET = api_check_alarms},

@@ -364,7 +364,7 @@ TABLE = [
         /api/health/checks/metadata-store/initialized
         /api/health/checks/metadata-store/initialized/with-data /api/health/checks/quorum-queues-without-elected-leaders/all-vhosts
         /api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/x
-        /api/users/none/queues
+        /api/users/none/queues /api/findings
         GET,DELETE /api/connections/none /api/connections/username/none"""),
     *routes(MEMBERS, """
         GET /api/vhosts/{v} /api/vhosts/{v}/connections /api/vhosts/{v}/channels /api/consumers/{v} /api/exchanges/{v}

@@ -82,6 +82,17 @@ tests:
         alertname: WarrenCutoverPaused
         exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'A cut-over has kept its clients out of both brokers for a minute', description: 'Run warrenctl migrate status. Repeat warrenctl migrate cutover if it no longer runs, or add --abort. See docs/operate/migration.md#if-it-is-interrupted'}}]
       - {eval_time: 5m, alertname: WarrenCutoverPaused}
+  - name: a finding that two nodes see is one alert, and a short one is none
+    interval: 1m
+    input_series:
+      - {series: 'warren_findings{job="w",instance="a",kind="link_down",severity="warning"}', values: '0 1 0 1x4 0'}
+      - {series: 'warren_findings{job="w",instance="b",kind="link_down",severity="warning"}', values: '0 0 0 1x4 0'}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: WarrenFinding}
+      - eval_time: 6m
+        alertname: WarrenFinding
+        exp_alerts: [{exp_labels: {job: w, kind: link_down, severity: warning}, exp_annotations: {summary: 'The cluster of the job w has the finding link_down', description: 'Run warrenctl doctor for the object, the cause and the remedy. See docs/reference/monitoring.md#findings'}}]
+      - {eval_time: 8m, alertname: WarrenFinding}
   - name: transactions stay open for ten minutes
     interval: 1m
     input_series:

@@ -44,6 +44,7 @@ USED = set(re.findall(r"\b(?:rabbitmq|warren)_[a-z_]+", RULES.read_text()))
 INTERVAL_S = 15
 LEADERLESS = "warren_groups_without_leader"
 OF_THE_MACHINE = {"DiskFills"}
+OVERLAPPING = {"Finding"}   # Its metric waits in real time. test_findings.py and alerts.yml check it.
 ONE_NODE_DOWN = {"MemberMissing", "MajorityAtRisk"}
 
 # These faults of ha/drill have no scenario of their own.
@@ -121,7 +122,7 @@ class Prometheus:
     def expect(self, alerts: set[str], minutes: int = 16) -> None:
         """Waits until the present state, if it lasted, would fire exactly these alerts."""
         def has_them() -> bool:
-            found = set(fired(self.history + self._continued(minutes))) - OF_THE_MACHINE
+            found = set(fired(self.history + self._continued(minutes))) - OF_THE_MACHINE - OVERLAPPING
             if found != alerts:
                 raise kit.Problem(f"the alerts are {sorted(found)}")
             return True

@@ -1,10 +1,10 @@
 /* Figures of links between clusters that this node runs. */
 #include "node/http/api/configured_links.h"
 #include "node/http/api/families.h"
+#include "node/http/findings/findings.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/shards.h"
 #include "router/json.h"
-#include "router/migration_vhost.h"
 
 #include <stdio.h>
 
@@ -141,15 +141,10 @@ static void expose_cleanups(struct scrape *s, struct exposition *e)
     expose_count(e, "link_cleanups", slice_str(""), count);
 }
 
-/* Reads the journal that `warrenctl migrate cutover` keeps, so the metric outlasts a command that was killed. */
 static void put_cutover(struct shard *s, void *arg)
 {
-    const struct registry_item *item = registry_find(broker_topology(shard_broker(s)), REGISTRY_PARAMETER,
-                                                     slice_str(MIGRATION_VHOST), slice_str("migration"), slice_str("cutover"));
-    json_t *journal = item ? json_of(item->value, NULL) : NULL;
     expose(arg, "cutover_paused", "gauge", "1 while a cut-over from or to RabbitMQ keeps its clients out of both brokers",
-           json_is_true(json_object_get(journal, "is_paused")));
-    json_decref(journal);
+           findings_cutover_is_paused(s));
 }
 
 bool scrape_links(struct scrape *s, struct exposition *e)

@@ -1,10 +1,12 @@
 /* What may end the service soon: members that are missing, certificates that end. */
+#include <stdio.h>
+
 #include "node/http/api/families.h"
+#include "node/http/findings/findings.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/shard/redundancy.h"
 #include "router/cluster_settings.h"
-#include "router/custody.h"
 #include "router/members.h"
 
 static void put_certificate(void *arg, const char *protocol, const char *address, int64_t not_after)
@@ -18,19 +20,6 @@ static void put_certificate(void *arg, const char *protocol, const char *address
     buf_put_u8(&labels, '}');
     expose_value(arg, "certificate_not_after_seconds", buf_slice(&labels), (double)not_after);
     buf_close(&labels);
-}
-
-/* A replica of a disused group counts, because it keeps this node's log from being trimmed. So does a group
- * whose deleted queues may still have messages to forward. */
-static void count_leaderless_groups(struct shard *s, void *arg)
-{
-    uint64_t *count = arg;
-    struct broker *b = shard_broker(s);
-    const struct node_settings *settings = shard_settings(s);
-    for (uint32_t group = shard_id(s); group < settings->placement.group_count; group += settings->shard_count)
-        *count += topology_group_is_there(broker_topology(b), group) && !broker_group_is_led(b, group) &&
-                  (broker_group(b, group) || !broker_group_is_disused(b, group) ||
-                   custody_of(broker_topology(b), group).deleted_queues);
 }
 
 static void put_witness(struct shard *s, void *arg)
@@ -94,6 +83,19 @@ static uint64_t put_peers(struct http *h, struct exposition *e)
     return up;
 }
 
+/* Only copies the counts of the last round, however many queues there are. */
+static void put_findings(struct http *h, struct exposition *e)
+{
+    uint64_t counts[FINDING_KINDS];
+    char labels[96];
+    findings_count(h->findings, counts);
+    expose_head(e, "findings", "gauge", "Findings that this node sees, by the labels `kind` and `severity`");
+    for (unsigned kind = 0; kind < FINDING_KINDS; kind++) {
+        snprintf(labels, sizeof labels, "{kind=\"%s\",severity=\"%s\"}", finding_kinds[kind].name, finding_severity_name(kind));
+        expose_count(e, "findings", slice_str(labels), counts[kind]);
+    }
+}
+
 bool scrape_safety(struct scrape *s, struct exposition *outer)
 {
     struct exposition own = {outer->out, "warren_"};
@@ -105,11 +107,12 @@ bool scrape_safety(struct scrape *s, struct exposition *outer)
     shard_call_any(node_shard(s->http->params.node, 0), put_witness, &own);
     shard_call_any(node_shard(s->http->params.node, 0), put_differing_settings, &own);
     shard_call_any(node_shard(s->http->params.node, 0), put_drained, &own);
-    each_shard(s->http, count_leaderless_groups, &leaderless);
+    each_shard(s->http, findings_count_leaderless_groups, &leaderless);
     expose(&own, "groups_without_leader", "gauge", "Raft groups without a known leader",
            leaderless);
     expose_head(&own, "certificate_not_after_seconds", "gauge",
                 "Unix time at which a TLS certificate expires");
     certificates_each(s->http, put_certificate, &own);
+    put_findings(s->http, &own);
     return false;
 }

@@ -24,6 +24,7 @@ struct answer;
 struct boot;
 struct certificates;
 struct configured_links;
+struct findings;
 struct guesses;
 struct history;
 struct http_budget;
@@ -97,6 +98,7 @@ struct http {
     atomic_bool loading; /* it is still at it: clients would miss their queues */
     struct certificates *certificates;
     struct configured_links *configured_links;
+    struct findings *findings;
     struct history *history; /* what charts mark */
     struct restore_inbox *restore_inbox;
     struct sampler *sampler;

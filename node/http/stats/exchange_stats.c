@@ -29,7 +29,9 @@ static void add(struct gathering *g, struct slice vhost, const struct session_ex
 {
     char key[KEY_SIZE];
     if (!is_wanted(g->query, vhost, info->name)) return;
-    struct stats stats = {.values = {[STAT_PUBLISH_IN] = info->counts.in, [STAT_PUBLISH_OUT] = info->counts.out}};
+    if (g->tallies.first == STAT_DROP_UNROUTABLE && !info->counts.dropped) return;
+    struct stats stats = {.values = {[STAT_PUBLISH_IN] = info->counts.in, [STAT_PUBLISH_OUT] = info->counts.out,
+                                     [STAT_DROP_UNROUTABLE] = info->counts.dropped}};
     snprintf(key, sizeof key, "exchange %.*s/%.*s", SLICE_ARG(vhost), SLICE_ARG(info->name));
     buf_clear(&g->names);
     buf_put_counted(&g->names, vhost);
@@ -61,12 +63,22 @@ static void gather(void *arg)
     client_walk_visit(g->query, HTTP_SLICE, add_open, add_closed, g);
 }
 
-struct tallies exchange_counts_here(const struct stat_query *query)
+static struct tallies tally_kinds(const struct stat_query *query, enum stat_kind first, unsigned width)
 {
-    struct gathering g = {query, {query->request, STAT_PUBLISH_IN, 2}};
+    struct gathering g = {query, {query->request, first, width}};
     tallies_gather(&g.tallies, gather, &g);
     buf_close(&g.names);
     return g.tallies;
+}
+
+struct tallies exchange_counts_here(const struct stat_query *query)
+{
+    return tally_kinds(query, STAT_PUBLISH_IN, 2);
+}
+
+struct tallies exchange_drops_here(const struct stat_query *query)
+{
+    return tally_kinds(query, STAT_DROP_UNROUTABLE, 1);
 }
 
 /* --- delayed messages --- */

@@ -10,6 +10,8 @@
 
 /* Returns this node's counters for the scope's vhost and name. The caller closes them. */
 struct tallies exchange_counts_here(const struct stat_query *query);
+/* Likewise, for the exchanges that have dropped unroutable messages. A detail is the counted vhost and name. */
+struct tallies exchange_drops_here(const struct stat_query *query);
 /* Its rows have the vhost and the name of an exchange. */
 stat_source exchange_stats_here;
 /* Returns a new table with the rows of all nodes, or NULL if the request wants no statistics. */

@@ -21,6 +21,9 @@ uint32_t queue_machine_lanes_holding(const struct queue_machine *m, uint64_t tar
 /* Returns "max-unacked", "delivery-rate", "memory" or "selectors" if that holds back the queue's ready messages, or NULL. */
 const char *queue_machine_waiting_reason(const struct queue_machine *m, uint64_t queue);
 
+/* Returns true if a message of the queue will expire. */
+bool queue_machine_has_expiring(const struct queue_machine *m, uint64_t queue);
+
 /* Returns true if a consumer with a selector could take a message, and has found none in the queue. */
 bool queue_machine_has_idle_selector(const struct queue_machine *m, uint64_t queue);
 

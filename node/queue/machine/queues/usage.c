@@ -124,6 +124,12 @@ const char *queue_machine_waiting_reason(const struct queue_machine *m, uint64_t
     return idle && idle->selection ? "selectors" : NULL;
 }
 
+bool queue_machine_has_expiring(const struct queue_machine *m, uint64_t queue)
+{
+    const struct queue *q = map_u64_get(&m->queues, queue);
+    return q && q->expiring;
+}
+
 bool queue_machine_has_idle_selector(const struct queue_machine *m, uint64_t queue)
 {
     const struct queue *q = map_u64_get(&m->queues, queue);

@@ -1,0 +1,194 @@
+"""GET /api/findings names each fault with its remedy, is empty on a healthy cluster, and ends a finding with its cause."""
+
+import contextlib
+import re
+import subprocess
+import time
+
+import kit
+import places
+from auth_kit import add_user, add_vhost
+from certificates import Authority
+from cluster_kit import paused
+from ctl_kit import warrenctl
+from http_api import Api
+from link_kit import set_shovel
+from ports import free_base_port
+from queue_kit import fill, messages, reject
+from resource_kit import set_quota, set_watermark
+
+KINDS = (places.ROOT / "node" / "http" / "findings" / "kinds.c").read_text()
+
+
+def listed(node, query="", **login):
+    return Api(node, **login).get(f"/findings{query}")["findings"]
+
+
+def wait_for_kind(node, kind, query="", subject=None):
+    """Returns the finding of this kind, and of the object named `subject`."""
+    def find():
+        return next((one for one in listed(node, query) if one["kind"] == kind and subject in (None, one["object"]["name"])), None)
+    return kit.wait_for(f"the finding {kind}", find, 20, 0.25)
+
+
+def wait_for_end(node, kind):
+    kit.wait_for(f"the end of {kind}", lambda: kind not in [one["kind"] for one in listed(node, "?patience=0")], interval=0.25)
+
+
+def run_command(node, finding):
+    """Runs the finding's command as a shell reads it."""
+    words = subprocess.run(["bash", "-c", f"printf '%s\\0' {finding['command']}"], capture_output=True, text=True, check=True).stdout
+    program, *arguments = words.split("\0")[:-1]
+    assert program == "warrenctl"
+    return warrenctl(node, *arguments)
+
+
+def test_pages_and_commands_exist():
+    """Each page, heading and command that a finding names exists, and the reference lists each kind"""
+    sources = "".join(path.read_text() for path in (places.ROOT / "node" / "http" / "findings").glob("*.c"))
+    kinds = re.findall(r'\[FINDING_\w+\] = \{"(\w+)"', KINDS)
+    assert len(kinds) == len(re.findall(r'"\w+/[\w-]+\.md', KINDS)) > 30
+    for page, anchor in re.findall(r'"(\w+/[\w-]+\.md)#?([\w-]*)"', sources):
+        headings = re.findall(r"^#+ (.*)", (places.ROOT / "docs" / page).read_text(), re.MULTILINE)
+        assert not anchor or anchor in [re.sub(r"[^\w -]", "", text.lower()).replace(" ", "-") for text in headings], f"{page}#{anchor}"
+    commands = (places.ROOT / "docs" / "reference" / "command-line.md").read_text()
+    assert not [word for word in re.findall(r'"warrenctl (?:-n %n )?([a-z_]+)', sources) if not re.search(rf"`{word}\b", commands)]
+    reference = (places.ROOT / "docs" / "reference" / "monitoring.md").read_text()
+    assert not [kind for kind in kinds if f"`{kind}`" not in reference]
+
+
+def test_applications(cluster):
+    """Each fault of an application is found through any node, routine queues are not, and the commands end the faults"""
+    node, other = cluster.nodes[:2]
+    api, strange = Api(node), "-it's $(a)\tqueue"
+    assert api.get("/findings")["findings"] == []
+    with kit.connected(node) as client, contextlib.closing(kit.connect(other)) as worker:
+        routine = {"retry": {"x-message-ttl": 600_000, "x-dead-letter-exchange": ""}, "ring": {"x-max-length": 1},
+                   "log": {"x-queue-type": "stream"}, "polled": {}}
+        for queue, arguments in {**routine, "forgotten": {}, "batch": {}, "held": {}, "poisoned": {}, strange: {}}.items():
+            kit.declare(client, queue, arguments=arguments)
+        kit.declare(client, "source", arguments={"x-dead-letter-exchange": "amq.direct"})
+        for queue in ("batch", "held", "poisoned", "source"):
+            kit.publish(client, queue, kit.numbered(3))
+        worker.call(1, "basic.consume", queue="held", consumer_tag="hung")
+
+        def grow():
+            for queue in (*routine, "forgotten"):
+                kit.publish(client, queue, [b"more"])
+            kit.get(client, "polled")
+            return [one for one in listed(other, "?patience=3") if one["kind"] == "no_consumers"]
+        growing = kit.wait_for("the growing queue", grow, interval=0.25)
+        assert [one["object"] for one in growing] == [{"type": "queue", "name": "forgotten", "vhost": "/"}]
+        assert listed(node) == [], "nothing has lasted for a minute"
+        assert "has no consumers" in growing[0]["cause"] and "forgotten" in run_command(node, growing[0])
+        api.delete("/queues/%2F/forgotten/contents")
+        wait_for_end(node, "no_consumers")
+
+        hung = wait_for_kind(node, "hung_consumer", "?patience=5", "held")
+        [connection] = [one["name"] for one in api.get("/connections") if one["node"] != api.get("/overview")["node"]]
+        assert connection in hung["cause"]
+        run_command(node, hung)
+        wait_for_end(node, "hung_consumer")
+
+        for _ in range(25):
+            reject(client, "poisoned", requeue=True)
+        loop = wait_for_kind(other, "redelivery_loop", subject="poisoned")
+        assert "25 times" in loop["cause"] and "m0" in run_command(node, loop)
+        api.delete("/queues/%2F/poisoned/contents")
+        wait_for_end(node, "redelivery_loop")
+
+        reject(client, "source")
+        parked = wait_for_kind(other, "parked_messages", subject="amq.dlq.source")
+        kit.wait_for("the metric", lambda: any(b'warren_findings{kind="parked_messages",severity="warning"} 1' in one.get("/metrics")[1]
+                                               for one in cluster.nodes))
+        client.call(1, "queue.bind", queue="batch", exchange="amq.direct", routing_key="source")
+        wait_for_end(node, "parked_messages")
+        run_command(node, parked)
+
+        warrenctl(node, "pause_queue", "--", strange)
+        run_command(node, wait_for_kind(other, "queue_paused", "?patience=0", strange))
+        wait_for_end(node, "queue_paused")
+
+        kit.declare(client, "full", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
+        fill(node, "feeder", [b"dead"], arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "full"})
+        reject(client, "feeder")
+        wait_for_kind(other, "dead_letters_wait", "?patience=1", "feeder")
+
+        kit.publish(client, "misspelt", [b"lost"], exchange="amq.topic", mandatory=False)
+        assert wait_for_kind(other, "unroutable")["object"] == {"type": "exchange", "name": "amq.topic", "vhost": "/"}
+
+        kit.publish(client, "batch", messages(10))
+        set_quota(node, 1000)
+        assert wait_for_kind(other, "vhost_blocked")["severity"] == "critical"
+
+    add_vhost(api, "other")
+    add_user(api, "tenant", "tenant", "management", vhost="other")
+    add_user(api, "member", "member", "management")
+    kit.kill(cluster.nodes[2])
+    wait_for_kind(node, "node_down", "?patience=0")
+    reply = Api(node, "tenant", "tenant").get("/findings?patience=0")
+    assert (reply["findings"], reply["pending"], reply["complete"]) == ([], [], False)
+    seen = {one["kind"] for one in listed(node, "?patience=0", user="member", password="member")}
+    assert "vhost_blocked" in seen and "node_down" not in seen
+    api("GET", "/findings?patience=soon", expect=400)
+
+
+def test_nodes():
+    """A drained node may restart unnoticed. Alarms, a silent node and a lost majority are found, and end"""
+    with kit.cluster(settings={"cluster.node_timeout_ms": "2000"}) as cluster:
+        node, second, third = cluster.nodes
+        warrenctl(third, "drain")
+        kit.terminate(third)
+        kit.wait_for("its absence", lambda: "is down" in str(Api(node).get("/findings")["pending"]))
+        assert listed(node) == []
+        third.start()
+        kit.wait_for("its return", lambda: third.get("/health/serving")[0] == 200)
+        assert wait_for_kind(node, "maintenance", "?patience=0")["command"] == f"warrenctl -n {third.name} revive"
+        assert listed(node) == listed(third) == []
+        warrenctl(third, "revive")
+        wait_for_end(node, "maintenance")
+
+        set_watermark(second, 1)
+        kit.wait_for("the lost margin", lambda: "lost its margin" in wait_for_kind(node, "memory_alarm")["cause"])
+        set_watermark(second, 1 << 20)
+        wait_for_end(node, "memory_alarm")
+
+        with paused(third):
+            began = time.monotonic()
+            assert len(Api(node).get("/findings")["silent_nodes"]) == 1
+            kit.check_duration("the list", time.monotonic() - began, 4)
+        kit.kill(second, third)
+        assert wait_for_kind(node, "lost_majority")["command"] == "warrenctl recover"
+        assert [one["kind"] for one in listed(node)] == ["lost_majority", "node_down", "node_down"]
+        kit.start(cluster, second, third)
+        kit.wait_for("an empty list", lambda: not listed(node, "?patience=0"), interval=0.25)
+
+
+def test_links_and_certificates(tmp_path):
+    """A wrong password, a misspelt upstream, a paused cut-over and an expiring certificate are found"""
+    authority = Authority(tmp_path)
+    certificate, key = authority.issue("server", days=3)
+    settings = {"listeners.ssl.default": f"127.0.0.1:{free_base_port()}", "ssl_options.cacertfile": str(authority.file),
+                "ssl_options.certfile": str(certificate), "ssl_options.keyfile": str(key)}
+    with kit.cluster(nodes=1, settings=settings) as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        assert "expires on" in wait_for_kind(node, "certificate_expires")["cause"]
+        uri = f"amqp://guest:wrong-secret@{node.host}:{node.amqp_port}"
+        set_shovel(api, "out", src_queue="q", dest_uri=uri)
+        api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": uri}})
+        for policy, upstream in (("direct", "up"), ("topic", "misspelt")):
+            api.put(f"/policies/%2F/{policy}", {"pattern": f"^amq.{policy}$", "definition": {"federation-upstream": upstream}})
+        for link, kind in (("out", "shovel"), ("up", "upstream")):
+            finding = wait_for_kind(node, "link_down", subject=link)
+            assert finding["object"]["type"] == kind and "ACCESS_REFUSED" in finding["cause"] and "wrong-secret" not in str(finding)
+            run_command(node, finding)
+        assert "misspelt" in wait_for_kind(node, "link_missing", subject="topic")["cause"]
+        api.delete("/policies/%2F/direct")
+        set_shovel(api, "out", src_queue="q", dest_uri="amqp://", dest_queue=None, dest_exchange="amq.headers")
+        wait_for_end(node, "link_down")
+        fill(node, "q", [b"nowhere"])
+        wait_for_kind(node, "link_undeliverable", "?patience=0", "out")
+
+        journal = {"vhost": "warren-migration", "component": "migration", "name": "cutover", "value": {"is_paused": True}}
+        api("POST", "/definitions", {"vhosts": [{"name": "warren-migration"}], "parameters": [journal]})
+        wait_for_kind(node, "clients_paused", "?patience=0")
