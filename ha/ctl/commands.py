@@ -15,6 +15,7 @@ FAMILIES = {
     "standby.standby": "standby",
     "recovery.recover": "recover",
     "recovery.set_aside": "set_aside",
+    "diagnostics.doctor": "doctor",
     "diagnostics.support_bundle": "support_bundle",
     "migrate.migrate": "migrate",
     "node.service": "resume_listeners shutdown start_app stop stop_app suspend_listeners",
@@ -128,8 +129,8 @@ DRY_RUN_ON_NODE = frozenset((
     "set_topic_permissions set_user_limits set_user_tags set_vhost_limits set_vhost_tags trace_off trace_on update_vhost_metadata").split())
 # These change nothing, and neither do the commands that begin with READ_ONLY_PREFIXES, so they run as usual with --dry-run.
 READ_ONLY = frozenset((
-    "alarms authenticate_user cluster_status environment explain federation_status listeners ping plan quorum_status shovel_status "
-    "status stream_status").split())
+    "alarms authenticate_user cluster_status doctor environment explain federation_status listeners ping plan quorum_status "
+    "shovel_status status stream_status").split())
 READ_ONLY_PREFIXES = ("await_", "check_", "is_", "list_")
 # Which argument of a command is the name of a node.
 NODE_ARGUMENT = {"add_member": 1, "add_replica": 1, "delete_member": 1, "delete_replica": 1, "forget_cluster_node": 0, "grow": 0,

@@ -170,7 +170,7 @@ COMMANDS = [
     list_permissions list_policies list_queues list_retained_messages list_stream_connections list_stream_consumer_groups
     list_stream_consumers list_stream_publishers list_topic_permissions list_unresponsive_queues list_users list_vhosts listeners
     log_location log_tail memory_breakdown memory_top message_size_stats message_totals metadata_store_status node_health_check ping
-    placement report search_messages server_version shovel_status status tls_versions""".split()]
+    placement doctor report search_messages server_version shovel_status status tls_versions""".split()]
 # The other commands that ask a node. They change something, wait, write files, or are not supported. The rows of their routes cover them.
 OTHER_COMMANDS = """
     apply plan

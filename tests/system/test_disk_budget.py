@@ -159,13 +159,13 @@ def test_a_fan_out_of_dead_letters_outlasts_rejections(batch):
 
 
 def test_recover_names_waiting_dead_letters(node):
-    """During an alarm, it says that they hold space"""
+    """During an alarm, it names the queue that holds them"""
     with kit.connected(node) as client:
         kit.declare(client, "full", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
         kit.declare(client, "source", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "full"})
         kit.publish(client, "source", [b"without space"])
     ctl(node, "set_disk_free_limit", 1 << 50)
-    wait_for_advice(node, "dead letters hold disk space")
+    wait_for_advice(node, "Queue 'source' in vhost '/': Dead letters wait")
 
 
 def test_space_is_kept_for_a_large_dead_letter():

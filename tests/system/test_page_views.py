@@ -86,7 +86,7 @@ def test_outage():
             return sum(event["kind"] == "started" and event["node"] == victim.name for event in api.get("/cluster/events"))
 
         api.put(f"/parameters/federation-upstream/%2F/{name('<b>far</b>')}",
-                {"value": {"uri": f"amqp://guest:guest@{first.host}:{first.amqp_port}/missing"}})
+                {"value": {"uri": f"amqp://guest:wrong@{first.host}:{first.amqp_port}"}})
         api.put("/policies/%2F/far", {"pattern": "^amq.(topic|fanout)$", "definition": {"federation-upstream-set": "all"}})
         kit.wait_for("some history", lambda: len(sample_times()) >= 5, timeout=60, interval=0.5)
         before = sample_times()[2]

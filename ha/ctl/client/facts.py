@@ -72,13 +72,6 @@ def alarms_of(node):
     return [resource for resource, key in (("memory", "mem_alarm"), ("disk", "disk_free_alarm")) if node.get(key)]
 
 
-def alarm_effect(node: dict[str, object]) -> str:
-    """What the alarm of a server, an item of GET /api/nodes, means for clients."""
-    if node.get("stepped_aside"):
-        return "Its Raft groups continue without it, but may not survive another failure."
-    return "Publishers are blocked for the queues that have no healthy majority without it."
-
-
 def feature_flags(call):
     try:
         return call.api.get("/api/feature-flags")

@@ -5,7 +5,7 @@ from typing import Any
 
 from ..cli.formatters import Report
 from ..cli.outcome import DATA, TEMPORARY, UNAVAILABLE, BadUsage, Failure
-from ..client import facts, queue_names
+from ..client import findings, queue_names
 from ..client.api import path_of
 from ..cluster.cluster import members_of
 from ..commands import OWN, command
@@ -62,8 +62,8 @@ def headers_of(call):
          "Describes the state of a queue or node, or shows how a message would be routed", SECTION, OWN, words=(1, 3),
          switches={"headers": str}, check=check_words,
          details=[("queue <queue>",
-                   "show the queue's replicas, backlog, limits and bindings, and the consumers with the oldest unacknowledged messages"),
-                  ("node [<node>]", "show the node's state, its replicas and leaders, and whether it is safe to stop"),
+                   "show the queue's findings, replicas, backlog, limits and bindings, and the consumers with the oldest unacknowledged messages"),
+                  ("node [<node>]", "show the node's findings and state, its replicas and leaders, and whether it is safe to stop"),
                   ("message <exchange> [<routing key>]", "list the queues that would receive the message, without publishing it"),
                   ("--headers <json>", "headers of the message, for routing through headers exchanges")],
          examples=[("explain queue orders -p shop", "find out why consumers receive no messages"),
@@ -71,7 +71,7 @@ def headers_of(call):
                    ("explain node warren@b", "check a node before maintenance")])
 def explain(call):
     lines, data = {"queue": explain_queue, "node": explain_node, "message": explain_message}[call.words[0]](call)
-    return Report("\n".join(lines), data)
+    return Report("\n\n".join([*map(findings.describe, data.get("findings", [])), "\n".join(lines)]), data)
 
 
 # --- a queue ---
@@ -80,6 +80,8 @@ def explain_queue(call):
     queue = call.api.find(path_of("queues", call.vhost, call.words[1]) + "?holders=true")
     if queue is None:
         raise Failure(f"queue '{call.words[1]}' not found in vhost '{call.vhost}'", DATA)
+    queue["findings"] = findings.concerning(call.api, {
+        ("queue", call.vhost, queue["name"]), ("vhost", call.vhost, call.vhost), *(("node", None, name) for name in queue.get("members") or [])})
     lines = [f"Queue '{queue['name']}' in vhost '{call.vhost}' was declared as {queue.get('type', 'classic')}"
              f"{', durable' if queue.get('durable') else ', transient'}"
              f"{', exclusive' if queue.get('exclusive') else ''}.", *where_it_is(call, queue), *what_waits(queue),
@@ -125,16 +127,9 @@ LIMITED = {"delivery-rate": "The ready messages wait because the queue has reach
            "selectors": "The ready messages wait because they match the selector of no consumer that has room for them."}
 
 
-def quota_lines(quota: dict[str, int] | None) -> list[str]:
-    if not quota:
-        return []
-    usage = f"The vhost uses {quota['used_bytes']} bytes of its storage quota of {quota['limit_bytes']} bytes."
-    blocked = "Its publishers are blocked until messages are consumed or purged, or an administrator raises max-storage-bytes."
-    return [f"{usage} {blocked}" if quota["reached"] else usage]
-
-
 def what_waits(queue):
-    yield from quota_lines(queue.get("vhost_storage_quota"))
+    if quota := queue.get("vhost_storage_quota"):
+        yield f"The vhost uses {quota['used_bytes']} bytes of its storage quota of {quota['limit_bytes']} bytes."
     yield from (sentence for part, sentence in PAUSED.items() if queue.get("paused") in (part, "both"))
     if queue.get("type") == "stream":
         yield f"Messages: {queue.get('messages', 0)}, which stay until retention deletes them. Consumers: {queue.get('consumers', 0)}."
@@ -150,6 +145,8 @@ def what_waits(queue):
         yield LIMITED[queue["limited_by"]]
     elif ready and not consumers:
         yield "The queue has no consumers, so the ready messages are not being delivered."
+    elif ready and any(finding["object"]["type"] == "queue" for finding in queue["findings"]):
+        yield f"Consumers: {consumers} ({active} active)."
     elif ready and unacked:
         yield (f"Consumers: {consumers} ({active} active). If the backlog does not shrink, the consumers are slow or have "
                "reached their prefetch limit.")
@@ -214,8 +211,9 @@ def explain_node(call):
     member, groups = named[0], call.api.get("/api/cluster/groups")
     led = [group["group"] for group in groups if group["leader"] == member["id"]]
     kept = [group["group"] for group in groups if member["id"] in group["placement"]]
-    data = {**member, "leads": led, "keeps": kept, "critical_for": critical_for(call, member, groups, members)}
-    return list(sentences_of_node(call, member, data)), data
+    data = {**member, "leads": led, "keeps": kept, "critical_for": critical_for(call, member, groups, members),
+            "findings": findings.concerning(call.api, {("node", None, member["name"])})}
+    return list(sentences_of_node(member, data)), data
 
 
 def critical_for(call, member, groups, members):
@@ -228,7 +226,7 @@ def critical_for(call, member, groups, members):
     return [group for group, nodes in voters.items() if member["id"] in nodes and len(up & nodes) <= len(nodes) // 2]
 
 
-def sentences_of_node(call, member, data):
+def sentences_of_node(member, data):
     zone = f", in zone {member['zone']}" if member.get("zone") else ""
     address = f", at {member['address']}" if member["address"] else ""
     yield f"Node {member['name']} has node ID {member['id']}{address}{zone}."
@@ -244,9 +242,6 @@ def sentences_of_node(call, member, data):
     led = [group for group in data["leads"] if group]
     yield (f"Raft groups with a replica on this node: {len(data['keeps'])}. Queue groups that it leads: {len(led)} (preferred leader of "
            f"{member['preferred_leader_of']}).{' It also leads the meta group.' if 0 in data['leads'] else ''}")
-    node = call.api.find(path_of("nodes", member["name"])) or {}
-    for resource in facts.alarms_of(node):
-        yield f"The node has a {resource} alarm.{'' if member.get('witness') else ' ' + facts.alarm_effect(node)}"
     if data["critical_for"] and member["running"]:
         yield (f"The node is not safe to stop: {len(data['critical_for'])} of its Raft groups would lose quorum until another node "
                "returns. shutdown refuses to stop it without --force.")

@@ -1,6 +1,5 @@
 """The part of `explain queue` that names the consumers which hold a queue up."""
 
-import shlex
 import time
 import typing
 
@@ -11,7 +10,6 @@ from ..recovery.integrity_text import duration, plural
 Json = dict[str, typing.Any]
 
 NAMED_MAX = 5
-STUCK_MS = 60_000   # From this age of a delivery on, the text says how to take it from its consumer.
 
 
 def client_text(connection: str | None, channel: int | None, user: str | None, node: str | None) -> str:
@@ -37,10 +35,6 @@ def holder_lines(queue: Json) -> typing.Iterator[str]:
     yield from map(holder_text, named)
     if queue["holder_count"] > len(named):
         yield f"... and {queue['holder_count'] - len(named)} more, whose deliveries are newer."
-    # Work that the broker does itself has no network connection that could be closed.
-    if named and named[0]["oldest_unacknowledged_ms"] >= STUCK_MS and " -> " in named[0]["connection"]:
-        yield ("If the client with the oldest message is stuck, this command requeues its messages: "
-               f"warrenctl close_connection {shlex.quote(named[0]['connection'])} stuck")
 
 
 def stored_at_ms(call: typing.Any, queue: Json, offset: int) -> int | None:

@@ -12,6 +12,7 @@ from .. import version
 from ..cli.call import Call
 from ..cli.formatters import Report
 from ..cli.outcome import DATA, Failure, Refused, TimedOut, Unreachable
+from ..client import findings
 from ..client.api import path_of, quote
 from ..commands import OWN, command
 from ..node import logs
@@ -24,7 +25,7 @@ CLUSTER_FILES = {"overview": "/api/overview", "nodes": "/api/nodes", "members": 
                  "damage": "/api/cluster/damaged-messages", "standby": "/api/standby", "feature-flags": "/api/feature-flags",
                  "queues": "/api/queues", "policies": "/api/policies", "operator-policies": "/api/operator-policies",
                  "shovels": "/api/shovels", "federation-links": "/api/federation-links", "archive": "/api/archive",
-                 "set-aside": "/api/cluster/set-aside"}
+                 "set-aside": "/api/cluster/set-aside", "findings": findings.PATH}
 
 
 class Bundle:

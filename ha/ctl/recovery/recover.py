@@ -10,8 +10,10 @@ from ..cli.outcome import DATA, BadUsage, Failure, Refused, Unreachable
 from ..cli.progress import Progress
 from ..client import target
 from ..client.api import Api, path_of
+from ..client.findings import describe_pending, is_complete, listed
+from ..cluster import catching_up
 from ..commands import OWN, command
-from . import damage, recover_blocks, recover_findings, recover_offline, salvage, set_aside
+from . import damage, recover_findings, recover_offline, salvage, set_aside
 from .recover_findings import Finding, Json, Option, absent_members, groups_in, numbers_of, word_for
 
 PATH = "/api/cluster/recovery"
@@ -72,11 +74,10 @@ def plan_of_others(call: Call) -> Json | None:
 
 
 def examine_stopped(call: Call) -> Report:
-    data = recover_offline.examine(call)
+    data = recover_offline.examine_with_salvage(call)
     if data["empty"]:
         raise Failure(f"no node is running here, and {data['data_dir']} has no data. Start the node, so that it joins its cluster, or "
                       "select another one with --config or --url")
-    data["salvage"] = salvage.plan_if_needed(recover_offline.node_arguments(call))
     return conclude(recover_offline.of_stopped_node(data, plan_of_others(call)),
                     f"{data['name']} is stopped, and its data in {data['data_dir']} is intact. Start it. If it then has no majority, run "
                     "warrenctl recover again, which compares it with the other survivors.",
@@ -110,11 +111,20 @@ def salvage_stopped(call: Call) -> Report:
 
 # A running cluster
 
+def notes_on(api: Api) -> list[str]:
+    """These need no action, so they are no findings."""
+    role = (api.find("/api/standby") or {}).get("role")
+    refuses = role in ("standby", "restoring")
+    notes = [f"This cluster refuses clients, because its role is {role}. See warrenctl standby status."] if refuses else []
+    return notes + [f"{line}. Keep the other nodes running until warrenctl await_settled succeeds."
+                    for line in catching_up.describe(api.get("/api/cluster/members"))]
+
+
 def examine(call: Call) -> Report:
     try:
         plan = None if call.option("offline") else settled_plan(call.api)
     except Unreachable:
-        if call.option("url") or (target.is_named(call.options) and target.cluster_directory(call.options)[1] is None):
+        if not recover_offline.may_be_local(call):
             raise
         plan = None
     except Refused as refused:
@@ -126,11 +136,14 @@ def examine(call: Call) -> Report:
     if plan is None:
         return examine_stopped(call)
     has_majority = any(group["group"] == 0 for group in groups_in(plan, "working"))
-    blocks, remarks = (recover_blocks.of_cluster(call.api), recover_blocks.notes_on(call.api)) if has_majority else ([], [])
-    return conclude([*recover_findings.of_cluster(plan, call.api.get(damage.PATH)), *blocks],
+    found, remarks = listed(call.api), notes_on(call.api) if has_majority else []
+    if has_majority and not is_complete(found):
+        remarks.append("Alarms, links and queues could not be checked on every node. warrenctl doctor says why.")
+    problems, pending = recover_findings.with_listed(recover_findings.of_cluster(plan, call.api.get(damage.PATH)), found)
+    return conclude(problems,
                     f"Nothing needs recovery: all {len(plan['members'])} nodes are running, and every Raft group has a leader.",
                     {recover_findings.name_of(plan, one["node"]): one["names"] for one in plan["retired"]},
-                    set_aside.of_cluster(call.api), *remarks)
+                    set_aside.of_cluster(call.api), *describe_pending(pending), *remarks)
 
 
 def lost_members(call: Call, plan: Json) -> list[Json]:

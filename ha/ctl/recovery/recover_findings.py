@@ -1,10 +1,11 @@
-"""What `warrenctl recover` tells about a running cluster: each problem, the queues that it affects, and the options."""
+"""The options of `warrenctl recover` for lost nodes and data, with what each loses. All other problems are the nodes' findings."""
 
 import dataclasses
 import shlex
 import typing
 
 from ..cli import escape
+from ..client.findings import headline
 from . import damage
 from .integrity_text import plural
 
@@ -16,11 +17,18 @@ ALLOW_DEGRADED = "restart the remaining server with cluster.allow_degraded = tru
 WHY_WAITING = {"empty": "has no data", "unusable": "cannot use its data", "older_copy": "has an older copy of its disk",
                "used_copy": "has served from an older copy of its disk"}
 FORCE = 'warrend --config FILE --force-lost-majority "confirmed messages may be lost"'
+# Kinds of the nodes' findings, and the kinds here that describe the same trouble with its options.
+PLANNED = (({"lost_majority", "no_leader", "node_down", "degraded"},
+            {"joining", "lost_definitions", "second_cluster", "lost_majority", "lost_group", "degraded_forbidden", "no_leader", "node_down",
+             "silent_node"}),
+           ({"damaged_data", "no_good_copy"}, {"no_good_copy", "no_rebuild", "repair_running"}),
+           ({"diverged_replica"}, {"diverged_replica"}))
+KEEP_CLIENTS_OUT = {"maintenance", "clients_paused"}    # These are problems for `recover` however short they have been.
 
 
 @dataclasses.dataclass
 class Option:
-    """One way out. `command` is empty if the action is not a command of this tool."""
+    """One way out. `command` is empty if the action is not a command of this tool, and `loses` for the remedy of a node's finding."""
     action: str
     loses: str
     command: str = ""
@@ -45,7 +53,8 @@ def describe(finding: Finding) -> str:
     if len(finding.queues) > QUEUES_SHOWN:
         lines.append(f"  and {len(finding.queues) - QUEUES_SHOWN} more, which --formatter json lists")
     for number, option in enumerate(finding.options, 1):
-        lines += [f"Option {number}: {option.action}", f"  Loses: {option.loses}"]
+        lines += [f"Option {number}: {option.action}"]
+        lines += [f"  Loses: {option.loses}"] if option.loses else []
         lines += [f"  Command: {option.command}"] if option.command else []
     return "\n".join(lines)
 
@@ -252,19 +261,6 @@ def diverged_replicas(plan: Json) -> list[Finding]:
     return findings
 
 
-def short_disks(plan: Json) -> list[Finding]:
-    findings = []
-    for member in plan["members"]:
-        groups = [group for group in plan["groups"]
-                  if any(replica["node"] == member["id"] and replica.get("lacks_space") for replica in group["replicas"])]
-        if groups:
-            way = Option("Free space on that disk, or let consumers shorten the queues. The node's log event transfer_write_failed "
-                         "says how much it needs.", "nothing")
-            findings.append(Finding("no_space", f"{member['name']} lacks the disk space to catch up with {numbers_of(groups)}.",
-                                    [way], queues_of(groups)))
-    return findings
-
-
 def damaged_data(plan: Json, found: Json) -> list[Finding]:
     """`found` is the reply of GET /api/cluster/damaged-messages."""
     findings, items = [], found["messages"]
@@ -299,4 +295,20 @@ def of_cluster(plan: Json, damaged: Json) -> list[Finding]:
     if names_found(plan, "other_cluster") and any(group["group"] == 0 for group in groups_in(plan, "no_majority")):
         return [second_cluster(plan)]
     return [*lost_majority(plan), *lost_groups(plan), *undecided_groups(plan), *damaged_data(plan, damaged), *diverged_replicas(plan),
-            *short_disks(plan), *missing_nodes(plan)]
+            *missing_nodes(plan)]
+
+
+def queues_named(item: Json) -> list[Json]:
+    return [{"vhost": item["vhost"], "name": item["name"]}] if item["type"] == "queue" else []
+
+
+def with_listed(planned: list[Finding], listed: Json) -> tuple[list[Finding], list[Json]]:
+    """Adds the nodes' findings to those of of_cluster(), except where that has the options for the same trouble.
+
+    Also returns the pending findings that remain."""
+    kinds = {finding.kind for finding in planned}
+    covered = {kind for theirs, ours in PLANNED if ours & kinds for kind in theirs}
+    due = [*listed["findings"], *(one for one in listed["pending"] if one["kind"] in KEEP_CLIENTS_OUT)]
+    added = [Finding(one["kind"], headline(one), [Option(escape.line(one["remedy"]), "", escape.line(one.get("command", "")))],
+                     queues_named(one["object"])) for one in due if one["kind"] not in covered]
+    return planned + added, [one for one in listed["pending"] if one["kind"] not in covered | KEEP_CLIENTS_OUT]

@@ -12,6 +12,11 @@ from . import salvage
 from .recover_findings import FORCE, Finding, Json, Option, groups_in, numbers_of, queues_of, recover_command
 
 
+def may_be_local(call: Call) -> bool:
+    """Returns whether the options can mean a node whose data is on this machine."""
+    return not call.option("url") and (not target.is_named(call.options) or target.cluster_directory(call.options)[1] is not None)
+
+
 def node_arguments(call: Call) -> list[str]:
     """Returns the arguments with which warrend finds the node's configuration."""
     directory, state = target.cluster_directory(call.options)
@@ -30,6 +35,12 @@ def node_arguments(call: Call) -> list[str]:
 def examine(call: Call) -> Json:
     """Returns the result of `warrend --examine`. Raises Failure if the node is running."""
     return dict(json.loads(run_warrend([*node_arguments(call), "--examine"])))
+
+
+def examine_with_salvage(call: Call) -> Json:
+    """Like examine(). If there is data, `salvage` has the plan of a salvage that it needs."""
+    data = examine(call)
+    return data if data["empty"] else {**data, "salvage": salvage.plan_if_needed(node_arguments(call))}
 
 
 def why_not_reset(data: Json, plan: Json | None) -> str:

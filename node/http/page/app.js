@@ -203,11 +203,13 @@ async function draw(byUser) {
     try {
         const [whole, may, vhosts] = await Promise.all([get("overview"), get("whoami").then(loadAccess), vhostNames()]);
         if (!isLatest()) return;
-        const checked = troubles().then(
+        const asked = troubles();
+        const findings = asked.then(({found}) => found, () => []);
+        const checked = asked.then(
             ({found, complete}) => (reportHealth = () => showHealth({found, complete: complete && !doubtAbout(whole)})),
             error => (reportHealth = () => showUnknownHealth(error.message)),
         );
-        await drawView(isLatest, vhosts, {redraw: () => draw(true), overview: whole, may}).catch(error => isLatest() && showFailure(error.message));
+        await drawView(isLatest, vhosts, {redraw: () => draw(true), overview: whole, may, findings}).catch(error => isLatest() && showFailure(error.message));
         hasView = true;
         await checked;
         if (isLatest()) reportHealth();

@@ -8,17 +8,6 @@ const AGE_TO_WORRY_MS = 60000; // as in the alert rule WarrenArchiveBehind
 /** Null if this user may not see the status. */
 export const archiveStatus = () => tryGet("archive", null);
 
-/** The lines for the banner. */
-export function archiveTroubles(archive) {
-    const texts = [
-        archive?.state === "inherited" && "This restored cluster writes no archive. Run warrenctl archive start with a new prefix, or archive stop.",
-        archive?.error && `The archive cannot be written: ${archive.error}.`,
-        archive?.warning && `Archive: ${archive.warning}.`,
-        archive?.age_ms > AGE_TO_WORRY_MS && `The archive is more than ${age(AGE_TO_WORRY_MS)} behind. Later changes cannot be restored yet.`,
-    ];
-    return texts.filter(Boolean).map(text => ({level: "warn", text}));
-}
-
 /** The section of the overview. A cluster without an archive has none. */
 export function archivePanel(archive) {
     if (!archive?.url) return "";

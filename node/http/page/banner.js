@@ -1,12 +1,16 @@
-// The banner: one line with the worst problem, which unfolds into the list of all problems.
+// The banner: one line with the worst problem, which unfolds into the list of all problems and their remedies.
 import {h, put} from "./dom.js";
 
 const manualLink = section => h("a", {href: `manual/${section}`, target: "_blank"}, "Manual");
 
-const item = ({level, text, href, manual}) =>
-    h("li", {className: level}, text, " ", href && h("a", {href}, "Details"), " ", manual && manualLink(manual));
+const advice = ({remedy, command}) => remedy && h("div", {className: "remedy"}, remedy, " ", command && h("code", {}, command));
 
-/** Shows `problems`, each {level, text, href, manual}, worst first. An unfolded banner stays unfolded. */
+function item(problem) {
+    const {level, text, href, manual} = problem;
+    return h("li", {className: level}, text, " ", href && h("a", {href}, "Details"), " ", manual && manualLink(manual), advice(problem));
+}
+
+/** Shows `problems`, each {level, text, remedy, command, href, manual}, worst first. An unfolded banner stays unfolded. */
 export function showBanner(problems) {
     const banner = document.getElementById("banner");
     const content = JSON.stringify(problems);
@@ -27,6 +31,7 @@ export function showBanner(problems) {
                     worst.manual && manualLink(worst.manual),
                     others.length > 0 && h("span", {className: "more"}, `+${others.length} more`),
                 ),
+                advice(worst),
                 others.length > 0 && h("ul", {}, others.map(item)),
             ),
     );

@@ -1,9 +1,10 @@
-// Which queue or connection is to blame: the few that stand out, with the reason in words.
+// The queues with the largest backlog and the busiest connections. Only the cluster's findings mark a queue as a problem.
 import {ForbiddenList, tryGet} from "./api.js";
 import {bytes, count, h, rate} from "./dom.js";
 import {table} from "./table.js";
 import {queueLink} from "./exchanges.js";
 import {isLog, totalOf} from "./log.js";
+import {labelsOf} from "./troubles.js";
 import {listPath} from "./vhost.js";
 
 const SHOWN = 6;
@@ -23,27 +24,32 @@ async function candidates(sort, columns) {
     return first.page_count > 1 && first.items.some(isLog) ? worst("queues", sort, columns, PAGE_SIZE_MAX) : first;
 }
 
-function reasons(q) {
-    if (isLog(q)) return backlog(q) >= WAITS ? [["warn", "a stream consumer is behind"]] : [];
+function figures(q) {
+    if (isLog(q)) return backlog(q) >= WAITS ? ["a stream consumer is behind"] : [];
     const growth = q.messages_details?.rate ?? 0;
     return [
-        q.messages && !q.consumers && ["bad", "no consumers"],
-        q.messages_dlx > 0 && ["warn", `${count(q.messages_dlx)} waiting for another queue`],
-        growth >= GROWS && ["warn", `growing by ${rate(q.messages_details)}`],
-        growth <= -GROWS && ["good", `shrinking by ${rate({rate: -growth})}`],
-        q.messages_unacknowledged > WAITS && ["warn", `${count(q.messages_unacknowledged)} unacked`],
+        q.messages && !q.consumers && "no consumers",
+        q.messages_dlx > 0 && `${count(q.messages_dlx)} waiting for another queue`,
+        Math.abs(growth) >= GROWS && `${growth > 0 ? "growing" : "shrinking"} by ${rate({rate: Math.abs(growth)})}`,
+        q.messages_unacknowledged > WAITS && `${count(q.messages_unacknowledged)} unacked`,
     ].filter(Boolean);
 }
 
-/** The longest queues, those that grow fastest, and those whose messages wait for another queue, in one list. */
-export async function queuesToBlame(areSomeWaiting) {
+function status(q, found) {
+    const labels = labelsOf(found, {type: "queue", vhost: q.vhost, name: q.name});
+    return [...labels, ...figures(q).filter(text => !labels.some(label => label.text === text)).map(text => ({level: "quiet", text}))];
+}
+
+/** The longest queues, those that grow fastest, and those whose messages wait for another queue, in one list. `findings` is a promise. */
+export async function queuesToBlame(areSomeWaiting, findings) {
     const columns = "vhost,name,type,max_offset_lag,messages,messages_dlx,messages_unacknowledged,consumers,messages_details.rate";
     const orders = ["messages", "messages_details.rate", areSomeWaiting && "messages_dlx"].filter(Boolean);
     const found = await Promise.all(orders.map(sort => candidates(sort, columns)));
     if (found[0].items instanceof ForbiddenList) return table(found[0].items, []);
     const byName = new Map(found.flatMap(answer => answer.items).map(q => [`${q.vhost}\n${q.name}`, q]));
+    const problems = await findings;
     const rows = [...byName.values()]
-        .filter(q => backlog(q) >= WAITS || reasons(q).length)
+        .filter(q => backlog(q) >= WAITS || status(q, problems).length)
         .sort((a, b) => backlog(b) - backlog(a))
         .slice(0, SHOWN);
     return table(
@@ -51,7 +57,7 @@ export async function queuesToBlame(areSomeWaiting) {
         [
             {title: "Queue", name: true, cell: q => [queueLink(q.vhost, q.name), q.vhost !== "/" && h("div", {className: "quiet"}, q.vhost)]},
             {title: "Messages", number: true, cell: q => count(backlog(q))},
-            {title: "Status", wide: true, cell: q => reasons(q).map(([level, text]) => h("div", {className: level}, text))},
+            {title: "Status", wide: true, cell: q => status(q, problems).map(({level, text}) => h("div", {className: level}, text))},
         ],
         undefined,
         "No queue has a large or growing backlog, or messages without a consumer.",

@@ -1,9 +1,9 @@
 // The overview's picture of the cluster: nodes in their zones, Raft leaders, and the links to other sites.
 import {tryGet} from "./api.js";
 import {count, h} from "./dom.js";
-import {integrityTroubles} from "./integrity.js";
 import {nodeLink} from "./node.js";
-import {isPaired, recoveryPoint, siteTroubles} from "./standby.js";
+import {isPaired, recoveryPoint} from "./standby.js";
+import {labelsOf} from "./troubles.js";
 
 export const LAG_TO_WORRY = 1000; // entries
 
@@ -13,8 +13,8 @@ const note = text => h("div", {className: "quiet"}, text);
 const marks = problems => problems.filter(Boolean).map(({level, text}) => h("div", {className: level}, text));
 const worstLevel = problems => ["bad", "warn"].find(level => problems.some(problem => problem?.level === level)) ?? "good";
 
-/** `nodes` are those of /api/nodes with their `lag`. Returns "" for a user who may not see them. */
-export async function clusterPicture(name, nodes, site) {
+/** `nodes` are those of /api/nodes with their `lag`, and `found` is of troubles(). Returns "" for a user who may not see them. */
+export async function clusterPicture(name, nodes, site, found) {
     if (!nodes.length) return "";
     const [cluster, groups, shovels, federation, downstreams] = await Promise.all([
         tryGet("cluster/members", {members: []}),
@@ -29,9 +29,9 @@ export async function clusterPicture(name, nodes, site) {
             "div",
             {className: zones.some(Boolean) ? "zone named" : "zone"},
             zones.some(Boolean) && note(zone ? `Zone ${zone}` : "No zone"),
-            h("div", {className: "boxes"}, members.filter(member => member.zone === zone).map(member => nodeBox(member, groups))),
+            h("div", {className: "boxes"}, members.filter(member => member.zone === zone).map(member => nodeBox(member, groups, found))),
         );
-    const remotes = [...pairedSite(site), ...linkedSites(shovels, federation, downstreams)];
+    const remotes = [...pairedSite(site, found), ...linkedSites(shovels, federation, downstreams)];
     return h(
         "figure",
         {className: "picture", "aria-label": "The cluster and its links to other sites"},
@@ -40,22 +40,19 @@ export async function clusterPicture(name, nodes, site) {
     );
 }
 
-function nodeProblems(node) {
+function nodeProblems(node, found) {
     if (!node.running) return [bad("down")];
     return [
-        node.mem_alarm && bad("memory alarm"),
-        node.disk_free_alarm && bad("disk alarm"),
-        node.disk_stalled && bad("disk stalled"),
+        ...labelsOf(found, {type: "node", name: node.name}),
         node.stepped_aside && warn("stepped aside"),
         node.state !== "member" && warn(node.state === "draining" ? "drained" : node.state),
         node.lag > LAG_TO_WORRY && warn(`${count(node.lag)} entries behind`),
-        ...integrityTroubles(node),
     ];
 }
 
 /** A square stands for each Raft group that has a replica on the node. It is filled if the node leads the group. */
-function nodeBox(node, groups) {
-    const problems = nodeProblems(node);
+function nodeBox(node, groups, found) {
+    const problems = nodeProblems(node, found);
     const led = groups.filter(group => node.running && group.leader === node.id);
     const held = groups.filter(group => group.group === 0 || group.placement.includes(node.id) || led.includes(group));
     const square = group => h("i", {className: led.includes(group) ? "leads" : "", title: `Raft group ${group.group}`});
@@ -75,11 +72,10 @@ function remoteBox(title, isOutgoing, text, problems) {
     return h("div", {className: "remote", "data-level": worstLevel(problems)}, arrow, h("div", {className: "box"}, title, note(text), marks(problems)));
 }
 
-function pairedSite(site) {
+function pairedSite(site, found) {
     if (!site || !(isPaired(site) || site.copying)) return [];
     const title = [h("b", {}, `Paired site: ${site.peer_role ?? "role unknown"}`), note((site.peers ?? []).join(", "))];
-    const problems = siteTroubles(site).filter(problem => problem.level !== "note");
-    return [remoteBox(title, site.role === "primary", `RPO ${recoveryPoint(site)}`, problems)];
+    return [remoteBox(title, site.role === "primary", `RPO ${recoveryPoint(site)}`, labelsOf(found, {type: "site"}))];
 }
 
 /** Returns "" for a URI without a host, which means this cluster. */

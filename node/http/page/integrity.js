@@ -11,26 +11,6 @@ const percent = scrub => Math.min(99, Math.floor((100 * scrub.pass_bytes) / Math
 const lastPass = scrub =>
     marked("warn", scrub.overdue, `${scrub.completed_at ? `${duration(scrub.age_ms)} ago` : "none yet"}${scrub.overdue ? " (overdue)" : ""}`);
 
-/** The lines for the list of troubles, worst first. */
-export function integrityTroubles({name, integrity}, href) {
-    if (!integrity) return [];
-    const {damaged_files: damaged, differing_replicas: differing, repairs, scrub} = integrity;
-    return [
-        repairs.without_good_copy &&
-            [
-                "bad",
-                `Node ${
-                    name} has damaged data of which no replica has a good copy. warrenctl list_damaged_messages has the details.`
-            ],
-        differing &&
-            [ "bad", `Node ${name} has ${plural(differing, "replica")} whose state differs from the other replicas.` ],
-        damaged && [ "bad", `Node ${name} has ${plural(damaged, "damaged file")}.` ],
-        repairs.running && [ "warn", `Node ${name} is repairing ${plural(repairs.running, "replica")}.` ],
-        scrub.overdue && [ "warn", `Node ${name} has not completed a scrubbing pass for ${duration(scrub.age_ms)}.` ],
-    ].filter(Boolean)
-        .map(([ level, text ]) => ({level, text, href}));
-}
-
 /** For the table of nodes. */
 export function integrityCell({integrity}) {
     if (!integrity) return "–";

@@ -163,14 +163,14 @@ export async function overview(parts, context) {
     const [{span, nodes: samples}, nodes, queues, connections, site, archive] = await Promise.all([
         past,
         tryGet("nodes", []),
-        queuesToBlame(context.overview.queue_totals?.messages_dlx > 0),
+        queuesToBlame(context.overview.queue_totals?.messages_dlx > 0, context.findings),
         connectionsToBlame(),
         siteStatus(),
         archiveStatus(),
     ]);
     const [marks, picture, placement] = await Promise.all([
         events(span),
-        clusterPicture(context.overview.cluster_name, addLag(nodes), site),
+        clusterPicture(context.overview.cluster_name, addLag(nodes), site, await context.findings),
         nodes.length ? placementPanel() : "",
     ]);
     return [

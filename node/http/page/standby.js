@@ -16,24 +16,11 @@ export const recoveryPoint = site => (site.stale || site.rpo_ms === null ? "unkn
 /** Null if this user may not see the status. */
 export const siteStatus = () => tryGet("standby", null);
 
-function replicationTrouble(site) {
-    if (site.problem) return {level: "bad", text: sentence(site.problem)};
-    if (site.role !== "primary" && site.role !== "standby") return null;
-    if (site.rpo_ms === null) return {level: "warn", text: "The standby has no complete copy yet, or has not been heard from."};
-    if (site.rpo_ms <= RPO_TO_WORRY_MS) return null;
-    return {level: "warn", text: `The standby is more than ${age(RPO_TO_WORRY_MS)} behind. A failover would lose the changes since then.`};
-}
-
-/** The lines for the banner. A standby refuses clients by design, so its line has the level "note" and is not a problem. */
-export function siteTroubles(site) {
-    if (!site) return [];
-    if (site.stale && (isPaired(site) || site.refusal)) return [{level: "warn", text: `Last known role: ${site.role}. ${STALE}`}];
-    const role = site.refusal && {
-        level: site.role === "standby" ? "note" : site.role === "fenced" || site.awaits_confirmation ? "bad" : "warn",
-        text: `Role: ${site.role}. ${sentence(site.refusal)}`,
-    };
-    return [role, replicationTrouble(site)].filter(Boolean);
-}
+/** For the banner. A standby refuses clients by design, so its role is a note and no finding. */
+export const roleNotes = site =>
+    site?.refusal && !site.stale && ["standby", "restoring"].includes(site.role)
+        ? [{level: "note", text: `Role: ${site.role}. ${sentence(site.refusal)}`, manual: "operate/disaster-recovery.html"}]
+        : [];
 
 /** The section of the overview. A cluster without a standby has none. */
 export function sitePanel(site) {

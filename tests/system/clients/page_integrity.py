@@ -20,7 +20,7 @@ def main() -> None:
         tour.shows("Data integrity", "none yet")
         tour.on("the button", lambda: tour.browser.find_element(By.XPATH, "//button[text()='Scrub now']"), tour.click)
         tour.unfold_banner()
-        tour.shows(f"Node {node} has 1 damaged file.", "no replica has a good copy", "Replicas without a good copy", " s ago")
+        tour.shows(node, "no replica has a good copy", "warrenctl recover", "Replicas without a good copy", " s ago")
         tour.look(height=1300)
         tour.picture("integrity-node")
         tour.go("overview", "Overview")

@@ -16,7 +16,7 @@ def main() -> None:
         tour.log_in("guest")
         tour.shows("is down")
         browser.get(tour.until("the link", lambda: browser.find_element(By.LINK_TEXT, "Manual").get_attribute("href")))
-        assert browser.find_element(By.CSS_SELECTOR, ":target").text == "Failover"
+        assert browser.find_element(By.CSS_SELECTOR, ":target").text == "Replace a failed server"
         browser.find_element(By.NAME, "q").send_keys("witness degraded", Keys.ENTER)
         tour.on("a result", lambda: browser.find_element(By.CSS_SELECTOR, "main a[href$='witness.html#degraded-mode']"), tour.click)
         tour.until("the section", lambda: browser.find_element(By.CSS_SELECTOR, ":target").text == "Degraded mode")

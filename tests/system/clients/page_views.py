@@ -1,8 +1,11 @@
 #!/usr/bin/python3
-"""The browser's part of test_page_views.py: `page_views.py BASE_URL messages|actions|outage|stale`."""
+"""The browser's part of test_page_views.py: `page_views.py BASE_URL messages|actions|outage|margin|stale|finding`."""
 
+import json
 import os
 import sys
+
+from selenium.webdriver.common.by import By
 
 from page_tour import Tour
 
@@ -85,17 +88,31 @@ def outage(tour):
     assert tour.browser.execute_script("return document.getElementById('banner').offsetHeight") < 45
     tour.picture("banner-phone")
     tour.unfold_banner()
-    tour.shows("Node warren@node3 is down.", "2 federation links to <b>far</b> are not running")
+    tour.shows("warren@node3 is down", "Upstream <b>far</b>: The link is not running")
     tour.picture("banner-phone-open")
 
 
 def margin(tour):
-    tour.shows("Memory alarm on warren@node3", "The cluster has lost its margin")
+    tour.shows("warren@node3 has a memory alarm", "the cluster has lost its margin")
     assert "Publishers are blocked" not in tour.text()
 
 
+def finding(tour):
+    found = json.loads(sys.argv[3])
+    tour.shows("1 problem", "<b>pay/ments</b>", "redelivery loop")
+    assert found["remedy"] not in tour.text(), "the folded banner is one line"
+    tour.unfold_banner()
+    tour.shows(found["cause"], found["remedy"])
+    assert not texts(tour, "#banner b"), "a queue's name became markup"
+    tour.picture("banner-finding")
+    manual = tour.browser.find_element(By.CSS_SELECTOR, "#banner a[target]").get_attribute("href")
+    tour.on("the link", lambda: tour.browser.find_element(By.LINK_TEXT, "Details"), tour.click)
+    tour.until("the queue's view", lambda: "<b>pay/ments</b>" in texts(tour, "h1")[0])
+    assert manual == f"{tour.base}/manual/{found['manual'].replace('.md', '.html')}", manual
+
+
 def stale(tour):
-    tour.shows("last known role", "unknown\nrecovery point", "may be out of date", "lost its quorum", "Paired site", "RPO unknown")
+    tour.shows("last known role", "unknown\nrecovery point", "may be out of date", "no majority", "Paired site", "RPO unknown")
     tour.picture("stale")
 
 
@@ -114,4 +131,4 @@ def run(scenarios):
 
 
 if __name__ == "__main__":
-    run({"messages": messages, "actions": actions, "outage": outage, "margin": margin, "stale": stale})
+    run({"messages": messages, "actions": actions, "outage": outage, "margin": margin, "stale": stale, "finding": finding})
