@@ -5,17 +5,21 @@ import re
 import subprocess
 import time
 
+import faults
 import kit
 import places
+import witness_kit
 from auth_kit import add_user, add_vhost
 from certificates import Authority
 from cluster_kit import paused
 from ctl_kit import warrenctl
+from disk_kit import FILES, SMALL_BUDGET, SMALL_SEGMENTS, checkpoint, damage, occupy, small_disks
 from http_api import Api
 from link_kit import set_shovel
 from ports import free_base_port
 from queue_kit import fill, messages, reject
 from resource_kit import set_quota, set_watermark
+from standby_kit import fail_over, pair, two_sites
 
 KINDS = (places.ROOT / "node" / "http" / "findings" / "kinds.c").read_text()
 
@@ -192,3 +196,63 @@ def test_links_and_certificates(tmp_path):
         journal = {"vhost": "warren-migration", "component": "migration", "name": "cutover", "value": {"is_paused": True}}
         api("POST", "/definitions", {"vhosts": [{"name": "warren-migration"}], "parameters": [journal]})
         wait_for_kind(node, "clients_paused", "?patience=0")
+
+
+def test_disk_filled_by_another_program():
+    """The remedy for another program's data does not touch the queues"""
+    with kit.cluster(nodes=1, settings=SMALL_BUDGET) as cluster, small_disks(cluster, {cluster.nodes[0]: "96m"}):
+        node = cluster.nodes[0]
+        fill(node, "orders", messages(10))
+        occupy(node)
+        alarm = wait_for_kind(node, "disk_alarm")
+        assert "another program" in alarm["cause"] and alarm["command"].startswith("df ")
+        (node.dir / "data" / "somebody_else").unlink()
+        wait_for_end(node, "disk_alarm")
+
+
+def test_stalled_disk():
+    """Another node lists a stalled disk"""
+    with faults.cluster(settings={"cluster.groups": 1}) as cluster:
+        node, victim = cluster.nodes[:2]
+        fill(node, "orders", [b"first"])
+        kit.wait_for("the replica", lambda: kit.has_all(victim, "orders"))
+        faults.of(victim).hang(faults.SYNCS | faults.WRITES)
+        fill(node, "orders", [b"second"])
+        wait_for_kind(node, "disk_stalled", subject=victim.name)
+        faults.of(victim).clear()
+        wait_for_end(node, "disk_stalled")
+
+
+def test_damage():
+    """A message that is damaged on its only replica has no good copy"""
+    with kit.cluster(nodes=1, settings=SMALL_SEGMENTS) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node = cluster.nodes[0]
+        kit.declare(connection, "traffic")
+        fill(connection, "orders", messages(5))
+        checkpoint(cluster, connection)
+        damage(node, FILES["queue"], messages(5)[2][:20])
+        connection.call(1, "basic.consume", queue="orders")
+        assert wait_for_kind(node, "no_good_copy")["command"] == "warrenctl recover"
+
+
+def test_degraded():
+    """One of two servers with a witness is degraded, and has not lost its majority"""
+    with witness_kit.cluster(settings={"cluster.node_timeout_ms": "2000"}) as cluster:
+        node = cluster.nodes[0]
+        assert listed(node) == []
+        kit.kill(cluster.nodes[1])
+        kit.wait_for("degraded mode", lambda: [one["kind"] for one in listed(node)] == ["degraded", "node_down"], interval=0.25)
+
+
+def test_sites():
+    """A healthy pair has no finding. After a failover, the new primary has no standby, and the old one is fenced"""
+    with two_sites() as (a, b):
+        pair(a, b)
+        for site in (a, b):
+            kit.wait_for("an empty list", lambda: not listed(site.first, "?patience=0"), interval=0.25)
+        kit.terminate(b.first)
+        fail_over(a, b)
+        wait_for_kind(b.first, "standby_behind", "?patience=0")
+        a.start()
+        a.wait(role="fenced")
+        assert "fenced" in wait_for_kind(a.first, "site_refuses_clients")["cause"]
