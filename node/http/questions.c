@@ -22,6 +22,7 @@
 #include "node/http/inspect/inspect.h"
 #include "node/http/request/view.h"
 #include "node/http/routes.h"
+#include "node/http/state/log_lags.h"
 #include "node/http/state/quorum.h"
 #include "node/http/state/site.h"
 #include "node/http/state/zone_survey.h"
@@ -148,6 +149,7 @@ json_t *question_answer(struct http *h, struct slice question)
         return answer;
     }
     if (slice_is(word, "log ends")) return log_ends_here(h, rest);
+    if (slice_is(word, "log lags")) return log_lags_of_question(h, rest);
     if (slice_is(word, "log names")) return log_names_here(h, rest);
     if (slice_is(word, "log offset")) return log_offset_set_here(h, rest);
     if (slice_is(word, "log delete name")) return log_name_delete_here(h, rest);

@@ -15,6 +15,7 @@ from queue_kit import fill
 from standby_kit import STANDBY_METRICS
 
 DASHBOARD = places.ROOT / "docs" / "grafana" / "warren.json"
+OPTIONAL_METRICS = {"warren_witness_up", "warren_kafka_group_lag_seconds"}      # The tests of these features read them.
 
 
 def expressions():
@@ -31,7 +32,7 @@ def test_every_figure_of_the_dashboard_exists():
         served = set(re.findall(r"^([a-z_]+)", body.decode(), re.MULTILINE))
         drawn = {(title, name) for title, expression in expressions() for name in re.findall(r"\b((?:rabbitmq|warren)_[a-z_]+)\b(?!=|\s*[,)]\s*(?:rabbitmq_node|rabbitmq_identity))", expression)}
         labels = {"rabbitmq_cluster", "rabbitmq_node", "rabbitmq_endpoint"}
-        missing = sorted((title, name) for title, name in drawn if name not in served | labels | STANDBY_METRICS | {"warren_witness_up"})
+        missing = sorted((title, name) for title, name in drawn if name not in served | labels | STANDBY_METRICS | OPTIONAL_METRICS)
         assert len(drawn) > 30 and not missing, f"not served: {missing}"
         for label in labels:
             assert f'{label}="' in body.decode(), f"no label {label}"

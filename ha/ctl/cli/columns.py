@@ -130,6 +130,8 @@ QUEUE = {
     "online": nodes("online"), "single_active_consumer_tag": field(), "single_active_consumer_pid": lambda row, _: None,
     "messages_dlx": field(), "delivery_limit": field(), "vhost": _same, "node": field("node", Atom),
     "idle_since": field(), "paused": field(""),
+    "oldest_ready_age_seconds": field(), "oldest_unacknowledged_age_seconds": field(), "delivery_wait_seconds": field(),
+    "highest_delivery_count": field(), "max_lag_seconds": field(),
     "messages_accepted": ledger("accepted"), "messages_stored": ledger("stored"), "messages_removed": ledger("removed"),
     "messages_discarded": ledger("discarded"), "removed_by_reason": ledger("removed_by_reason"),
     "discarded_by_reason": ledger("discarded_by_reason"),

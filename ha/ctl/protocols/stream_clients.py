@@ -46,7 +46,7 @@ PUBLISHER: dict[str, Column] = {
 CONSUMER: dict[str, Column] = {
     "active": _same, "activity_status": _of("activity_status", Atom), "connection_pid": _pid, "credits": _same,
     "messages_consumed": _of("consumed"), "node": _connection("node"), "offset": _same, "offset_lag": _same,
-    "properties": _same, "stream": _stream, "subscription_id": _same}
+    "lag_seconds": _same, "properties": _same, "stream": _stream, "subscription_id": _same}
 GROUPS: dict[str, Column] = {name: _same for name in ("stream", "reference", "partition_index", "consumers")}
 MEMBER: dict[str, Column] = {name: _same for name in ("subscription_id", "connection_name", "state")}
 

@@ -91,9 +91,10 @@ def stream_status(call: Call) -> Rows:
     stream = stream_of(call)
     if call.option("tracking"):
         names = tracking_of(call, call.words[0], NOT_FOUND)
-        rows = [{"type": kind, "reference": name, "value": value} for kind, of in (("offset", "offsets"), ("sequence", "writers"))
-                for name, value in names[of].items()]
-        return Rows(("type", "reference", "value"), rows, pretty=True)
+        lags = {"offset": names.get("lag_seconds", {}), "sequence": {}}
+        rows = [{"type": kind, "reference": name, "value": value, "lag_seconds": lags[kind].get(name)}
+                for kind, of in (("offset", "offsets"), ("sequence", "writers")) for name, value in names[of].items()]
+        return Rows(("type", "reference", "value", "lag_seconds"), rows, pretty=True)
     raft = {row.get("Node Name"): row for row in
             call.api.find(path_of("queues", "quorum", call.vhost, call.words[0], "status")) or []}
     readers, online = stream.get("readers") or {}, stream.get("online") or []

@@ -1,19 +1,25 @@
 /* A shard only copies bytes. The much slower conversion to JSON runs on the calling thread. */
 #include "node/http/api/kafka_survey.h"
 
+#include "base/hash.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/formats/kafka/assignment.h"
 #include "node/http/api/queue_json.h"
 #include "node/http/api/streams.h"
+#include "node/http/state/log_lags.h"
 #include "node/http/state/log_readers.h"
 #include "node/http/state/shards.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/machine/kafka_groups.h"
+#include "router/kafka_topic.h"
 
 enum { ASSIGNED_PARTITIONS_MAX = 100000 /* that are shown of one group */ };
 
 /* Each item of the copy belongs to the last item of a kind before it. */
-enum copied { COPIED_RAFT_GROUP, COPIED_GROUP, COPIED_MEMBER, COPIED_OFFSET };
+enum copied { COPIED_RAFT_GROUP, COPIED_GROUP, COPIED_MEMBER, COPIED_OFFSET, COPIED_UNCOMMITTED };
+
+/* Until kafka_survey_complete(), a group lists its places with a lag: a stream, an offset, and the index of its row or -1. */
+#define PLACES "places"
 
 enum { ANSWER_BYTES = 128 << 10 }; /* Beyond so many copied bytes, the other Raft groups wait for the next round. */
 
@@ -49,11 +55,34 @@ static bool reads_topic(const struct survey *v, const struct kafka_group *group,
     return false;
 }
 
+static uint64_t partition_hash(struct slice topic, uint32_t partition)
+{
+    return (hash_slice(topic) + partition) << 1 | 1;
+}
+
+/* A consumer that is stuck on its first record has committed nothing, so only its assignment shows what it owes. */
+static void copy_uncommitted(struct survey *v, const struct kafka_group *group, struct slice vhost, const struct map_u64 *committed)
+{
+    struct kafka_group_member member;
+    size_t assigned = 0;
+    for (struct sorted_cursor at = {0}; kafka_group_next_member(group, &at, &member);) {
+        struct kafka_assignment a = kafka_assignment_open(member.assignment);
+        while (assigned++ < ASSIGNED_PARTITIONS_MAX && kafka_assignment_next(&a)) {
+            if (map_u64_get(committed, partition_hash(a.topic, a.partition))) continue;
+            const struct queue_record *stream = kafka_topic_partition(v->topology, vhost, a.topic, (int32_t)a.partition);
+            if (!stream) continue;
+            buf_put_u8(&v->copy, COPIED_UNCOMMITTED);
+            buf_put_varint(&v->copy, stream->id);
+        }
+    }
+}
+
 static void copy_group(void *arg, const struct kafka_group *group, const struct kafka_group_stat *stat)
 {
     struct survey *v = arg;
     struct kafka_group_member member;
     struct kafka_group_offset offset;
+    struct map_u64 committed = {0};
     if (v->name.data && !slice_equal(v->name, stat->summary.name)) return;
     if (v->vhosts && !json_object_getn(v->vhosts, (const char *)stat->vhost.data, stat->vhost.size)) return;
     if (stat->vhost_id != topology_vhost_id(v->topology, stat->vhost)) return;
@@ -76,7 +105,10 @@ static void copy_group(void *arg, const struct kafka_group *group, const struct 
         kafka_group_offset_put(&v->copy, &offset);
         buf_put_counted(&v->copy, stream->name);
         buf_put_varint(&v->stream_ids, stream->id);
+        if (stat->member_count) map_u64_set(&committed, partition_hash(offset.topic, (uint32_t)offset.partition), v);
     }
+    if (slice_is(stat->summary.protocol_type, "consumer")) copy_uncommitted(v, group, stat->vhost, &committed);
+    map_u64_close(&committed);
 }
 
 static void copy_groups(struct shard *s, void *arg)
@@ -129,7 +161,7 @@ static void describe_group(struct survey *v, struct reader *r, const char *node)
     json_put(o, "protocol", json_slice(summary.protocol));
     json_put(o, "generation", json_number(reader_varint(r)));
     json_put(o, "member_count", json_number(reader_varint(r)));
-    json_object_update_new(o, json_pack("{s:s, s:i, s:{}, s:[]}", "node", node, "lag", 0, "topics", "offsets"));
+    json_object_update_new(o, json_pack("{s:s, s:i, s:{}, s:[], s:[]}", "node", node, "lag", 0, "topics", "offsets", PLACES));
     if (v->has_details) json_put(o, "members", json_array());
     json_object_clear(v->owners);
     v->assigned = 0;
@@ -179,6 +211,12 @@ static void describe_member(struct survey *v, struct reader *r)
     json_array_append_new(json_object_get(v->group, "members"), o);
 }
 
+static void add_place(struct survey *v, uint64_t stream, uint64_t offset, bool has_row)
+{
+    json_int_t row = has_row ? (json_int_t)json_array_size(json_object_get(v->group, "offsets")) - 1 : -1;
+    json_array_append_new(json_object_get(v->group, PLACES), json_pack("[o, o, I]", json_number(stream), json_number(offset), row));
+}
+
 /* Without details, an offset gets a row only if its lag remains to be found. Such a row has a LOG_ID. */
 static void describe_offset(struct survey *v, struct reader *r)
 {
@@ -199,6 +237,9 @@ static void describe_offset(struct survey *v, struct reader *r)
         json_put(row, "metadata", json_slice(offset.metadata));
         json_put(row, "member_id", owner ? json_incref(owner) : json_null());
     }
+    if (row) json_put(row, "lag_seconds", json_real(0));
+    if (end == UINT64_MAX || log_lag(use->unreadable, (uint64_t)offset.offset, end))
+        add_place(v, offset.stream, (uint64_t)offset.offset, row != NULL);
     if (end == UINT64_MAX) json_put(row, LOG_ID, json_number(offset.stream));
     else put_lag(v->group, row, offset.topic, (uint64_t)offset.offset, end, use->unreadable);
 }
@@ -229,6 +270,9 @@ json_t *kafka_survey_here(struct http *h, const json_t *task)
         case COPIED_OFFSET:
             describe_offset(&v, &r);
             break;
+        case COPIED_UNCOMMITTED:
+            add_place(&v, reader_varint(&r), 0, false);
+            break;
         }
     }
     log_uses_close(&v.streams);
@@ -241,7 +285,30 @@ json_t *kafka_survey_here(struct http *h, const json_t *task)
 
 /* --- on the node that has the request --- */
 
-static void complete_group(json_t *group, const json_t *ends)
+static uint64_t number_at(const json_t *place, size_t index)
+{
+    return (uint64_t)json_integer_value(json_array_get(place, index));
+}
+
+/* A group is as far behind as its slowest partition. A leader of an older release lists no places. */
+static void put_lag_seconds(json_t *group, const json_t *lags)
+{
+    const json_t *places = json_object_get(group, PLACES);
+    json_put(group, "lag_seconds", places ? json_real(0) : json_null());
+    for (size_t i = 0; i < json_array_size(places); i++) {
+        const json_t *place = json_array_get(places, i), *highest = json_object_get(group, "lag_seconds");
+        json_t *row = json_array_get(json_object_get(group, "offsets"), number_at(place, 2));
+        if (json_is_integer(json_object_get(row, "lag")) && !json_get_u64(row, "lag")) continue;
+        json_t *seconds = log_lags_get(lags, number_at(place, 0), number_at(place, 1));
+        if (row) json_object_set(row, "lag_seconds", seconds);
+        if (json_is_null(seconds) || (!json_is_null(highest) && json_number_value(seconds) > json_number_value(highest)))
+            json_object_set(group, "lag_seconds", seconds);
+        json_decref(seconds);
+    }
+    json_object_del(group, PLACES);
+}
+
+static void complete_group(json_t *group, const json_t *ends, const json_t *lags)
 {
     const json_t *rows = json_object_get(group, "offsets");
     for (size_t i = 0; i < json_array_size(rows); i++) {
@@ -252,16 +319,23 @@ static void complete_group(json_t *group, const json_t *ends)
                 (uint64_t)json_integer_value(json_object_get(row, "offset")),
                 end ? (uint64_t)json_integer_value(end) : UINT64_MAX, unreadable);
     }
+    put_lag_seconds(group, lags);
     if (!json_object_get(group, "members")) json_object_del(group, "offsets");
 }
 
 void kafka_survey_complete(struct http *h, json_t *groups)
 {
-    json_t *rows = json_array();
-    for (size_t i = 0; i < json_array_size(groups); i++)
+    json_t *rows = json_array(), *lags = json_object();
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        const json_t *places = json_object_get(json_array_get(groups, i), PLACES);
         json_array_extend(rows, json_object_get(json_array_get(groups, i), "offsets"));
+        for (size_t at = 0; at < json_array_size(places); at++)
+            log_lags_want(lags, number_at(json_array_get(places, at), 0), number_at(json_array_get(places, at), 1));
+    }
     json_t *ends = log_ends_find(h, rows);
-    for (size_t i = 0; i < json_array_size(groups); i++) complete_group(json_array_get(groups, i), ends);
+    log_lags_find(h, lags);
+    for (size_t i = 0; i < json_array_size(groups); i++) complete_group(json_array_get(groups, i), ends, lags);
+    json_decref(lags);
     json_decref(ends);
     json_decref(rows);
 }

@@ -15,6 +15,7 @@
 #include "node/http/state/log_readers.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/peers.h"
+#include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
 #include "node/queue/leader/offset.h"
 #include "node/queue/leader/replay.h"
@@ -33,6 +34,7 @@ struct look {
     uint64_t offset;
     bool proposes, led, done;
     json_t *offsets, *writers; /* NULL: not wanted */
+    json_t *lags;              /* of the offsets, in seconds */
     json_t *unreadable;        /* from log_unreadable_json() */
     bool full;
 };
@@ -72,6 +74,14 @@ static void compare_name(void *arg, struct slice name, uint64_t value)
     l->done |= slice_equal(name, l->reference) && value == l->offset;
 }
 
+static void add_lags(struct look *l, const struct queue_machine *m, uint64_t now_ms)
+{
+    const char *name;
+    json_t *offset;
+    json_object_foreach(l->offsets, name, offset)
+        json_put(l->lags, name, age_json(queue_machine_lag_ms(m, l->queue, (uint64_t)json_integer_value(offset) + 1, now_ms)));
+}
+
 /* The shard of the log's group alone has its machine. */
 static void look(struct shard *s, void *arg)
 {
@@ -86,6 +96,7 @@ static void look(struct shard *s, void *arg)
     /* An operator who has to make room must see everything that takes it. */
     if (l->offsets) queue_machine_log_names(m, q->id, true, is_full(m, q->id, true) ? add_any_name : add_name, l->offsets);
     if (l->writers) queue_machine_log_names(m, q->id, false, add_name, l->writers);
+    if (l->lags) add_lags(l, m, group_machine_ms_at(broker_group(b, q->group), shard_now_ms(s)));
     if (l->offsets) l->unreadable = log_unreadable_json(m, q->id);
     if (l->offsets) l->full = is_full(m, q->id, true) || is_full(m, q->id, false);
     if (l->reference.data) queue_machine_log_names(m, q->id, true, compare_name, l);
@@ -95,11 +106,12 @@ json_t *log_names_here(struct http *h, struct slice id)
 {
     char digits[24];
     snprintf(digits, sizeof digits, "%.*s", (int)(id.size < 23 ? id.size : 23), (const char *)id.data);
-    struct look l = {.queue = strtoull(digits, NULL, 10), .offsets = json_object(), .writers = json_object()};
+    struct look l = {.queue = strtoull(digits, NULL, 10), .offsets = json_object(), .writers = json_object(), .lags = json_object()};
     each_shard(h, look, &l);
     json_t *names = json_object();
     json_put(names, "offsets", l.offsets);
     json_put(names, "writers", l.writers);
+    json_put(names, "lag_seconds", l.lags);
     if (l.unreadable) json_put(names, "unreadable_offsets", l.unreadable);
     if (l.full) json_put(names, "limit_reached", json_integer(DEDUP_PRODUCERS_MAX));
     if (l.led) return names;
@@ -216,6 +228,7 @@ void api_stream_tracking_get(struct request *r, struct answer *a)
     if (!operation_check_permission(r, r->captures[0], AUTH_WRITE, RESOURCE_QUEUE, r->captures[1], &why))
         json_put(names, "writers", json_object());
     if (type) json_object_del(names, "unreadable_offsets");
+    if (type) json_object_del(names, "lag_seconds");
     if (type && !strcmp(type, "offset")) json_object_del(names, "writers");
     if (type && !strcmp(type, "writer")) json_object_del(names, "offsets");
     answer_json(a, names);

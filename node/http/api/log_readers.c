@@ -10,6 +10,7 @@
 #include "node/http/api/streams.h"
 #include "node/http/request/budget.h"
 #include "node/http/request/rows.h"
+#include "node/http/state/log_lags.h"
 #include "node/http/state/log_readers.h"
 #include "node/http/state/peers.h"
 #include "node/http/stats/stream_reads.h"
@@ -23,7 +24,7 @@ static uint64_t take_number(json_t *o, const char *name)
 
 /* --- queues --- */
 
-static void put_readers(json_t *queue, const json_t *row)
+static void put_readers(struct http *h, json_t *queue, uint64_t id, const json_t *row)
 {
     json_t *readers = json_object_get(row, "readers"), *value;
     uint64_t count = 0, end = (uint64_t)json_integer_value(json_object_get(queue, "next_offset")), lowest = end;
@@ -38,7 +39,13 @@ static void put_readers(json_t *queue, const json_t *row)
     /* The number so far is that of Kafka's consumers, which includes the members of groups that are not fetching. */
     if (count > json_get_u64(queue, "consumers")) json_put(queue, "consumers", json_number(count));
     const json_t *unreadable = json_object_get(queue, LOG_UNREADABLE);
-    json_put(queue, "max_offset_lag", json_number(log_lag(unreadable, lowest, end)));
+    uint64_t lag = log_lag(unreadable, lowest, end);
+    json_t *lags = json_object();
+    if (lag) log_lags_want(lags, id, lowest);
+    log_lags_find(h, lags);
+    json_put(queue, "max_offset_lag", json_number(lag));
+    json_put(queue, "max_lag_seconds", lag ? log_lags_get(lags, id, lowest) : json_real(0));
+    json_decref(lags);
     json_object_del(queue, LOG_UNREADABLE);
 }
 
@@ -48,10 +55,11 @@ void log_readers_put(struct request *r, struct log_readers *readers, json_t *que
     if (!json_object_get(queue, LOG_ID)) return;
     struct stat_scope scope = {.kind = slice_str(READS_OF_STREAM), .name = buf_slice(&readers->ids)};
     if (!readers->table) readers->table = stream_reads_everywhere(r, scope);
-    snprintf(id, sizeof id, "%llu", (unsigned long long)take_number(queue, LOG_ID));
+    uint64_t stream = take_number(queue, LOG_ID);
+    snprintf(id, sizeof id, "%llu", (unsigned long long)stream);
     stream_reads_add(readers->table, READS_OF_STREAM, slice_str(id), queue);
     json_t *row = stat_table_get(readers->table, slice_str(READERS_OF_STREAM), slice_str(id));
-    put_readers(queue, row);
+    put_readers(r->http, queue, stream, row);
     json_decref(row);
 }
 
@@ -127,10 +135,12 @@ static void keep_reader(struct lag_search *search, const json_t *reader)
     if (!search->readers) {
         search->readers = rows_create(SIZE_MAX, false);
         search->streams = json_object();
+        search->lags = json_object();
     }
     if (rows_bytes(search->readers) > HTTP_SMALL_BYTES_MAX && !http_budget_acquire(search->request)) return;
     snprintf(id, sizeof id, "%llu", (unsigned long long)json_integer_value(stream));
     if (!json_object_get(search->streams, id)) json_put(search->streams, id, json_pack("{s:O}", LOG_ID, stream));
+    log_lags_want(search->lags, json_get_u64(reader, LOG_ID), json_get_u64(reader, LOG_PLACE));
     rows_add(search->readers, slice_str(""), reader);
     search->count++;
 }
@@ -153,13 +163,15 @@ struct sink lag_sink(struct lag_search *search)
     return (struct sink){keep_readers, search};
 }
 
-static json_t *with_lag(json_t *reader, const json_t *ends)
+static json_t *with_lag(json_t *reader, const json_t *ends, const json_t *lags)
 {
-    uint64_t next = take_number(reader, LOG_PLACE);
+    uint64_t next = take_number(reader, LOG_PLACE), stream = json_get_u64(reader, LOG_ID);
     const json_t *unreadable;
     uint64_t end = (uint64_t)json_integer_value(log_end_take(ends, reader, &unreadable));
     json_put(reader, "offset", json_number(next ? next - 1 : 0)); /* the last one that it got */
-    json_put(reader, "offset_lag", json_number(log_lag(unreadable, next, end)));
+    uint64_t lag = log_lag(unreadable, next, end);
+    json_put(reader, "offset_lag", json_number(lag));
+    json_put(reader, "lag_seconds", end && !lag ? json_real(0) : log_lags_get(lags, stream, next));
     return reader;
 }
 
@@ -172,12 +184,14 @@ void lag_search_finish(struct lag_search *search)
     json_decref(search->streams);
     json_t *ends = log_ends_find(search->request->http, streams);
     json_decref(streams);
+    log_lags_find(search->request->http, search->lags);
     for (size_t i = 0; i < search->count;) {
         json_t *batch = json_array();
         for (size_t end = i + HTTP_SLICE / 4; i < end && i < search->count; i++)
-            json_array_append_new(batch, with_lag(rows_get(search->readers, i), ends));
+            json_array_append_new(batch, with_lag(rows_get(search->readers, i), ends, search->lags));
         search->next.add(search->next.self, batch);
     }
     json_decref(ends);
+    json_decref(search->lags);
     rows_destroy(search->readers);
 }

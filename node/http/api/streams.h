@@ -16,6 +16,7 @@ struct lag_search {
     struct rows *readers;
     size_t count;
     json_t *streams; /* a row with only LOG_ID for each stream, by that ID */
+    json_t *lags;    /* log_lags.h */
 };
 /* Returns a sink that passes other rows on at once. It borrows the search. */
 struct sink lag_sink(struct lag_search *search);

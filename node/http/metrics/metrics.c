@@ -201,7 +201,7 @@ static struct scrape *begin(struct request *r, struct answer *a, enum scrape_kin
 /* What both /metrics and /metrics/detailed have. */
 #define FIGURES_OF_ALL                                                                                        \
     scrape_churn, scrape_node, scrape_io, scrape_logins, scrape_queues, scrape_streams, scrape_exchanges, scrape_connections, \
-        scrape_channels, scrape_raft, scrape_queue_ledgers, scrape_kafka, scrape_kafka_transactions
+        scrape_channels, scrape_raft, scrape_queue_ledgers, scrape_ages, scrape_stream_lags, scrape_kafka, scrape_kafka_transactions
 
 static scrape_part *const whole[] = {scrape_identity,
                                      scrape_totals,

@@ -71,8 +71,10 @@ scrape_part scrape_identity, scrape_totals, scrape_globals, scrape_sizes, scrape
     scrape_logins, scrape_memory;
 /* metrics_queues.c, metrics_clients.c, metrics_exchanges.c: one line for each object, or their sum */
 scrape_part scrape_queues, scrape_connections, scrape_channels, scrape_exchanges;
+/* metrics_ages.c: the ages of the oldest messages, and the waits for deliveries */
+scrape_part scrape_ages;
 /* metrics_streams.c: how far the readers of logs are behind; what clients of the stream protocol were refused */
-scrape_part scrape_streams, scrape_refusals;
+scrape_part scrape_streams, scrape_stream_lags, scrape_refusals;
 /* metrics_raft.c: libraft's and the machines' groups */
 scrape_part scrape_raft, scrape_own;
 /* metrics_cluster.c: the cluster's objects, the same on each node */

@@ -8,11 +8,12 @@
 #include "node/queue/leader/leader.h"
 #include "node/queue/machine/kafka_transactions.h"
 
-enum kafka_figure { MEMBERS, GENERATION, TOPIC_LAG, PARTITION_LAG, PARTITION_OFFSET, FIGURES };
+enum kafka_figure { MEMBERS, GENERATION, LAG_SECONDS, TOPIC_LAG, PARTITION_LAG, PARTITION_OFFSET, FIGURES };
 
 static const struct figure figures[FIGURES] = {
     {"kafka_group_metrics", "kafka_group_members", "gauge", "Members of a consumer group"},
     {"kafka_group_metrics", "kafka_group_generation", "gauge", "A number that rises with every rebalance"},
+    {"kafka_group_metrics", "kafka_group_lag_seconds", "gauge", "The age of the oldest record that the group has yet to commit"},
     {"kafka_group_metrics", "kafka_group_lag", "gauge", "Records of a topic after the group's committed offsets"},
     {"kafka_partition_metrics", "kafka_group_partition_lag", "gauge",
      "Records of a partition after the group's committed offset (per object only)"},
@@ -25,7 +26,7 @@ static void put_line(struct exposition *e, enum kafka_figure figure, const json_
                      const json_t *partition, const json_t *value)
 {
     struct buf labels = {0};
-    if (!json_is_integer(value)) return;
+    if (!json_is_number(value)) return;
     buf_put_u8(&labels, '{');
     label_put(&labels, "vhost", slice_json(json_object_get(group, "vhost")));
     buf_put_u8(&labels, ',');
@@ -34,13 +35,14 @@ static void put_line(struct exposition *e, enum kafka_figure figure, const json_
     if (topic) label_put(&labels, "topic", slice_str(topic));
     if (partition) buf_printf(&labels, ",partition=\"%lld\"", json_integer_value(partition));
     buf_put_u8(&labels, '}');
-    expose_count(e, figures[figure].name, buf_slice(&labels), (uint64_t)json_integer_value(value));
+    if (json_is_real(value)) expose_value(e, figures[figure].name, buf_slice(&labels), json_real_value(value));
+    else expose_count(e, figures[figure].name, buf_slice(&labels), (uint64_t)json_integer_value(value));
     buf_close(&labels);
 }
 
 static void put_group(struct exposition *e, enum kafka_figure figure, const json_t *group)
 {
-    static const char *const keys[FIGURES] = {"member_count", "generation", "topics", "lag", "offset"};
+    static const char *const keys[FIGURES] = {"member_count", "generation", "lag_seconds", "topics", "lag", "offset"};
     json_t *value = json_object_get(group, keys[figure]), *offsets = json_object_get(group, "offsets");
     if (figure < TOPIC_LAG) put_line(e, figure, group, NULL, NULL, value);
     for (void *at = json_object_iter(value); figure == TOPIC_LAG && at; at = json_object_iter_next(value, at))

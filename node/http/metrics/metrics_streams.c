@@ -2,12 +2,17 @@
  * that of the cluster. And how often clients of the stream protocol were told what is wrong, by its codes. */
 #include <stdio.h>
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/metrics/metrics.h"
+#include "node/http/state/log_lags.h"
 #include "node/http/state/log_readers.h"
 #include "node/protocols/stream/frame.h"
 
 static const struct figure lag = {"stream_consumer_metrics", "stream_consumer_max_offset_lag", "gauge",
                                   "Highest consumer offset lag"};
+
+static const struct figure lag_seconds = {"queue_ages", "stream_consumer_max_lag_seconds", "gauge",
+                                          "The age of the oldest message that a stream's consumer on this node has yet to get"};
 
 /* Of the log that a line is about. */
 struct label {
@@ -29,25 +34,42 @@ static void look_up(struct shard *s, void *arg)
     buf_put_u8(&l->text, '}');
 }
 
-bool scrape_streams(struct scrape *s, struct exposition *e)
+static void put_lags(struct scrape *s, struct exposition *e, const struct figure *f)
 {
     struct log_uses uses;
     struct label label = {.scrape = s};
-    uint64_t highest = 0;
-    if (!scrape_figure(s, e, &lag, sizeof lag, 1)) return false;
+    double highest = 0;
+    if (!scrape_figure(s, e, f, sizeof *f, 1)) return;
+    json_t *lags = json_object();
     log_uses_open(&uses, s->http, NULL);
     log_uses_find_ends(&uses, s->http);
-    for (size_t i = 0; i < uses.count; i++) {
-        uint64_t behind = log_use_lag(&uses.items[i]);
+    for (size_t i = 0; f == &lag_seconds && i < uses.count; i++) log_lags_want(lags, uses.items[i].queue, uses.items[i].next);
+    log_lags_find(s->http, lags);
+    for (const struct log_use *use = uses.items; use && use < uses.items + uses.count; use++) {
+        bool is_at_end = use->end != UINT64_MAX && !log_use_lag(use);
+        json_t *value = f == &lag || is_at_end ? json_number(log_use_lag(use)) : log_lags_get(lags, use->queue, use->next);
+        double behind = json_number_value(value);
         if (behind > highest) highest = behind;
-        if (s->kind == SCRAPE_SUMS) continue;
-        label.queue = uses.items[i].queue;
-        shard_call_any(node_shard(s->http->params.node, 0), look_up, &label);
-        if (label.text.size) expose_count(e, lag.name, buf_slice(&label.text), behind);
+        label.queue = use->queue;
+        if (s->kind != SCRAPE_SUMS) shard_call_any(node_shard(s->http->params.node, 0), look_up, &label);
+        if (label.text.size && json_is_number(value)) expose_value(e, f->name, buf_slice(&label.text), behind);
+        json_decref(value);
     }
-    if (s->kind == SCRAPE_SUMS) expose_count(e, lag.name, (struct slice){0}, highest);
+    if (s->kind == SCRAPE_SUMS) expose_value(e, f->name, (struct slice){0}, highest);
+    json_decref(lags);
     buf_close(&label.text);
     log_uses_close(&uses);
+}
+
+bool scrape_streams(struct scrape *s, struct exposition *e)
+{
+    put_lags(s, e, &lag);
+    return false;
+}
+
+bool scrape_stream_lags(struct scrape *s, struct exposition *e)
+{
+    put_lags(s, &(struct exposition){e->out, s->kind == SCRAPE_DETAILED ? "warren_detailed_" : "warren_"}, &lag_seconds);
     return false;
 }
 

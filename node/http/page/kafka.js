@@ -5,7 +5,7 @@ import {card, count, facts, h, inBackground} from "./dom.js";
 import {table} from "./table.js";
 import {groupLink, groupState, kafkaDetails, kafkaList, topicLink} from "./kafka_common.js";
 import {resetForm} from "./kafka_reset.js";
-import {behind} from "./log.js";
+import {behind, seconds} from "./log.js";
 import {paged, pagedRows} from "./paging.js";
 import {listPath} from "./vhost.js";
 
@@ -21,6 +21,7 @@ const GROUP_COLUMNS = [
     {title: "State", sort: "state", cell: groupState},
     {title: "Members", sort: "member_count", number: true, cell: g => count(g.member_count)},
     {title: "Lag", sort: "lag", number: true, cell: g => count(g.lag)},
+    {title: "Time lag", sort: "lag_seconds", number: true, cell: g => seconds(g.lag_seconds)},
     {title: "Topics", wide: true, cell: g => h("span", {}, topics(g))},
 ];
 
@@ -47,6 +48,7 @@ const offsetColumns = vhost => [
     {title: "Committed offset", number: true, cell: o => count(o.offset)},
     {title: "End offset", number: true, cell: o => count(o.end_offset)},
     {title: "Lag", sort: "lag", number: true, cell: o => count(o.lag)},
+    {title: "Time lag", sort: "lag_seconds", number: true, cell: o => seconds(o.lag_seconds)},
     {title: "Member ID", wide: true, cell: o => o.member_id},
 ];
 
@@ -62,7 +64,13 @@ async function details(vhost, name, context) {
     }
     const mayReset = context.may.onSomeName("read", vhost);
     return [
-        h("div", {className: "cards"}, card("Lag", count(group.lag), "records"), card("Members", count(group.member_count))),
+        h(
+            "div",
+            {className: "cards"},
+            card("Lag", count(group.lag), "records"),
+            card("Time lag", seconds(group.lag_seconds)),
+            card("Members", count(group.member_count)),
+        ),
         facts({"Virtual host": vhost, State: groupState(group), Assignor: group.protocol, Generation: group.generation, Node: group.node}),
         h("h2", {}, "Members"),
         await pagedRows(`${place}/members`, group.members, "client_id", MEMBER_COLUMNS, context, "No members."),

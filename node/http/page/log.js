@@ -16,6 +16,9 @@ export const totalOf = q => (typeof q.messages === "number" ? q.messages + (q.me
 
 const age = milliseconds => (milliseconds ? duration(Date.now() - milliseconds) : "–");
 
+/** Formats an age or a lag that the API gives in seconds. */
+export const seconds = value => (value === undefined ? "" : value === null ? "unknown" : duration(value * 1000));
+
 export const behind = lag => (lag ? h("span", {className: "warn"}, count(lag)) : h("span", {className: "good"}, "0"));
 
 /** Counts the messages from the offset `next` on. `unreadable` has the ranges of offsets that do not count. */
@@ -32,6 +35,7 @@ export function logCards(q) {
         card("size", bytes(q.message_bytes), `${count(q.segments)} segments`),
         card("consumers", count(q.consumers)),
         card("maximum offset lag", behind(q.max_offset_lag), "messages"),
+        card("maximum time lag", seconds(q.max_lag_seconds)),
     ];
 }
 
@@ -43,6 +47,7 @@ const connection = c => connectionLink(c.channel_details.connection_name, c.chan
 const READERS = [
     {title: "Consumer", name: true, cell: reader},
     {title: "Offset lag", number: true, cell: c => behind(c.offset_lag)},
+    {title: "Time lag", number: true, cell: c => seconds(c.lag_seconds)},
     {title: "Offset", number: true, cell: c => count(c.offset)},
     {title: "Activity status", cell: c => c.activity_status ?? ""},
     {title: "Connection", name: true, cell: connection},
@@ -64,6 +69,7 @@ export async function logReaders(q, mayReset) {
                 {title: "Name", name: true, cell: s => s.name},
                 {title: "Offset", number: true, cell: s => count(s.offset)},
                 {title: "Offset lag", number: true, cell: s => behind(unread(q, unreadable, Math.max(s.offset + 1, q.first_offset)))},
+                {title: "Time lag", number: true, cell: s => seconds(tracking.lag_seconds?.[s.name])},
             ]),
             mayReset && resetForm(q, stored.map(one => one.name)),
         ],

@@ -13,7 +13,7 @@ import {getForm} from "./get.js";
 import {timeChart} from "./chart.js";
 import {events, perSecond, rangePicker, withHistory} from "./history.js";
 import {discardedCard, removals} from "./ledger.js";
-import {behind, isLog, logCards, logReaders, readForm, totalOf} from "./log.js";
+import {behind, isLog, logCards, logReaders, readForm, seconds, totalOf} from "./log.js";
 import {moveForm, purgeButton, returnForm, unparkForm} from "./move.js";
 import {nodeLink} from "./node.js";
 import {paged} from "./paging.js";
@@ -67,6 +67,13 @@ const COLUMNS = [
     {title: "Ready", sort: "messages_ready", number: true, cell: q => count(ifKnown(q, q.messages_ready))},
     {title: "Unacked", sort: "messages_unacknowledged", number: true, cell: q => count(ifKnown(q, q.messages_unacknowledged))},
     {title: "Total", sort: "ledger.stored,messages", number: true, cell: q => count(ifKnown(q, totalOf(q)))},
+    {title: "Oldest ready", sort: "oldest_ready_age_seconds", number: true, cell: q => seconds(ifKnown(q, q.oldest_ready_age_seconds))},
+    {
+        title: "Oldest unacked",
+        sort: "oldest_unacknowledged_age_seconds",
+        number: true,
+        cell: q => seconds(ifKnown(q, q.oldest_unacknowledged_age_seconds)),
+    },
     {title: "Growth", sort: "messages_details.rate", number: true, cell: growth},
     {title: "Consumers", sort: "consumers", number: true, cell: q => count(ifKnown(q, q.consumers))},
     {title: "Offset lag", sort: "max_offset_lag", number: true, cell: q => (isLog(q) ? behind(q.max_offset_lag) : "")},
@@ -242,6 +249,9 @@ export async function queue([vhost, name], context) {
                       card("total", count(ifKnown(q, totalOf(q)))),
                       q.messages_delayed > 0 && card("waiting for a retry", count(q.messages_delayed)),
                       q.messages_dlx > 0 && card("waiting for another queue", count(q.messages_dlx), "moved or dead-lettered"),
+                      card("oldest ready", seconds(ifKnown(q, q.oldest_ready_age_seconds))),
+                      card("oldest unacked", seconds(ifKnown(q, q.oldest_unacknowledged_age_seconds))),
+                      q.delivery_wait_seconds >= 1 && card("last delivery waited", seconds(q.delivery_wait_seconds)),
                       card("size", bytes(ifKnown(q, q.message_bytes))),
                       card("consumers", count(ifKnown(q, q.consumers))),
                   ],
