@@ -198,6 +198,15 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has {{ $value }} half messages whose transactions stay open'
           description: 'Run warrenctl list_half_messages, and make sure that their status check queues exist and have consumers. See docs/use/half-messages.md#status-checks'
+      # A worker that prefetches the backlog and hangs only moves the age from the first metric to the second.
+      - alert: WarrenMessagesOld
+        expr: >-
+          warren_queue_oldest_ready_age_seconds{queue!~"(amq[.]dlq[.]|mqtt-subscription-).*"} > 3600
+          or warren_queue_oldest_unacked_age_seconds > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: 'A message on {{ $labels.instance }} has been in its queue for more than an hour'
+          description: 'Run warrenctl list_queues name oldest_ready_age_seconds oldest_unacknowledged_age_seconds, and then warrenctl explain queue. See docs/reference/monitoring.md#ages'
       - alert: WarrenKafkaTransactionOld
         expr: warren_kafka_transaction_oldest_seconds > 15 * 60
         for: 1m

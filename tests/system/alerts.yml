@@ -103,6 +103,18 @@ tests:
         alertname: WarrenHalfMessagesOverdue
         exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a has 2 half messages whose transactions stay open', description: 'Run warrenctl list_half_messages, and make sure that their status check queues exist and have consumers. See docs/use/half-messages.md#status-checks'}}]
       - {eval_time: 12m, alertname: WarrenHalfMessagesOverdue}
+  - name: a worker prefetches an old backlog and hangs
+    interval: 1m
+    input_series:
+      - {series: 'warren_queue_oldest_ready_age_seconds{instance="a"}', values: '3000+60x15 0x20'}
+      - {series: 'warren_queue_oldest_unacked_age_seconds{instance="a"}', values: '0x14 3900+60x10 0x10'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: WarrenMessagesOld}
+      - eval_time: 15m
+        alertname: WarrenMessagesOld
+        exp_alerts: &old [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'A message on a has been in its queue for more than an hour', description: 'Run warrenctl list_queues name oldest_ready_age_seconds oldest_unacknowledged_age_seconds, and then warrenctl explain queue. See docs/reference/monitoring.md#ages'}}]
+      - {eval_time: 20m, alertname: WarrenMessagesOld, exp_alerts: *old}
+      - {eval_time: 30m, alertname: WarrenMessagesOld}
   - name: a Kafka transaction stays open for twenty minutes
     interval: 1m
     input_series:

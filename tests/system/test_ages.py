@@ -52,7 +52,7 @@ def test_queue():
             assert metric(cluster, "queue_first_deliveries_total", "/metrics") == 5
             assert metric(cluster, "queue_delivery_wait_seconds_total", "/metrics") >= 5
         group = queue()["group"]
-        MOVE
+        Api(cluster.nodes[0]).post("/queues/%2F/jobs/group")
         kit.wait_for("the move", lambda: queue()["group"] != group)
         check(lambda: queue()[READY])
         leader = cluster.leader("jobs")
@@ -70,7 +70,7 @@ def test_streams_and_kafka_groups():
         create_topic(cluster.kafka, "orders", 1)
         with arrival() as check_older:
             produce(cluster.kafka, "orders", [{"value": b"x"}] * 3)
-        Api(first).put("/stream/%2F/orders-0/tracking/offsets/reader", {"offset": 1, "create": True})
+        Api(first).put("/stream/%2F/orders-0/tracking/offsets/reader", {"offset": 1, "create": True}, expect=204)
         check_older(lambda: Api(first).get("/stream/%2F/orders-0/tracking")["lag_seconds"]["reader"])
         with arrival() as check_newer:
             produce(cluster.kafka, "orders", [{"value": b"y"}] * 3)

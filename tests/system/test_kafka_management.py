@@ -126,7 +126,7 @@ def test_lag_of_remote_streams() -> None:
         kit.wait_for("one replica", lambda: len(kit.queue_facts(cluster.nodes[0], "single")["members"]) == 1)
         kit.wait_for("the lags", lambda: all(lags(node) == expected for node in cluster.nodes))
         kit.wait_for("each lag in the metrics of one node", lambda: sorted(expected.values()) == sorted(
-            int(line.split()[1]) for line in metrics(cluster, "/metrics") if "_lag" in line))
+            int(line.split()[1]) for line in metrics(cluster, "/metrics") if "_lag{" in line))
         holder = kit.wait_for("the leader", lambda: cluster.leader("single"))
         kit.kill(holder)
         kit.wait_for("unknown lags", lambda: lags(kit.others(cluster, holder)[0]) == dict.fromkeys(expected))
@@ -153,7 +153,7 @@ def test_lag_counts_readable_records() -> None:
 
         def check(expected: dict[str, int], of_reader: int) -> None:
             kit.wait_for("the lags", lambda: lags(node) == expected)
-            assert sorted(int(line.split()[1]) for line in metrics(cluster, "/metrics") if "group_lag" in line) == sorted(expected.values())
+            assert sorted(int(line.split()[1]) for line in metrics(cluster, "/metrics") if "_lag{" in line) == sorted(expected.values())
             assert api.get(f"{GROUPS}/at30/reset?to=earliest")["lag"] == expected["at0"]
             kit.wait_for("the reader's lag", lambda: api.get("/queues/%2F/orders-0")["max_offset_lag"] == of_reader)
             stream = api.get("/queues/%2F/orders-0")

@@ -1,6 +1,7 @@
 """Log queues as operators see them: listings, lags, stored offsets, super streams, policies, definitions."""
 
 import typing
+from unittest.mock import ANY
 
 import pytest
 
@@ -31,7 +32,7 @@ def test_clients_are_listed() -> None:
         assert {key: consumer[key] for key in ("subscription_id", "offset_lag", "credits", "consumed", "active")} == \
             {"subscription_id": 3, "offset_lag": 300, "credits": 0, "consumed": 0, "active": True}, "consumer"
         assert consumer["properties"] == {"name": "app"}, "its properties"
-        assert api.get("/stream/consumers") == [consumer], "all consumers"
+        assert api.get("/stream/consumers") == [{**consumer, "lag_seconds": ANY}], "all consumers"
         assert api.get(f"/stream/connections/%2F/{name(peer_of(reader))}/publishers") == [], "the reader's publishers"
         assert [found["consumer_tag"] for found in api.get("/consumers")] == ["stream.subid-3"], "/api/consumers"
         for path in ("connections/nope", "connections/%2F/nope", "connections/%2F/nope/consumers", "publishers/%2F/nope",
@@ -79,7 +80,7 @@ def test_lag_and_offsets() -> None:
             assert lags == {"slow": 190, "stream.subid-1": 0}, "lags"
         writer.store_offset("log", "app", 250)
         tracking = "/stream/%2F/log/tracking"
-        kit.wait_for("the offset", lambda: api.get(tracking) == {"offsets": {"app": 250}, "writers": {"me": 300}})
+        kit.wait_for("the offset", lambda: api.get(tracking) == {"offsets": {"app": 250}, "writers": {"me": 300}, "lag_seconds": ANY})
         assert api.get(f"{tracking}?type=writer") == {"writers": {"me": 300}}, "producers alone"
         api.put(f"{tracking}/offsets/app", {"offset": 17}, expect=204)
         assert reader.stored_offset("log", "app") == 17, "where its readers go on"

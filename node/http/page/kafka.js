@@ -21,8 +21,8 @@ const GROUP_COLUMNS = [
     {title: "State", sort: "state", cell: groupState},
     {title: "Members", sort: "member_count", number: true, cell: g => count(g.member_count)},
     {title: "Lag", sort: "lag", number: true, cell: g => count(g.lag)},
-    {title: "Time lag", sort: "lag_seconds", number: true, cell: g => seconds(g.lag_seconds)},
     {title: "Topics", wide: true, cell: g => h("span", {}, topics(g))},
+    {title: "Time lag", sort: "lag_seconds", number: true, cell: g => seconds(g.lag_seconds)},
 ];
 
 // --- one group ---
@@ -48,8 +48,8 @@ const offsetColumns = vhost => [
     {title: "Committed offset", number: true, cell: o => count(o.offset)},
     {title: "End offset", number: true, cell: o => count(o.end_offset)},
     {title: "Lag", sort: "lag", number: true, cell: o => count(o.lag)},
-    {title: "Time lag", sort: "lag_seconds", number: true, cell: o => seconds(o.lag_seconds)},
     {title: "Member ID", wide: true, cell: o => o.member_id},
+    {title: "Time lag", sort: "lag_seconds", number: true, cell: o => seconds(o.lag_seconds)},
 ];
 
 async function details(vhost, name, context) {

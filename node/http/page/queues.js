@@ -67,13 +67,6 @@ const COLUMNS = [
     {title: "Ready", sort: "messages_ready", number: true, cell: q => count(ifKnown(q, q.messages_ready))},
     {title: "Unacked", sort: "messages_unacknowledged", number: true, cell: q => count(ifKnown(q, q.messages_unacknowledged))},
     {title: "Total", sort: "ledger.stored,messages", number: true, cell: q => count(ifKnown(q, totalOf(q)))},
-    {title: "Oldest ready", sort: "oldest_ready_age_seconds", number: true, cell: q => seconds(ifKnown(q, q.oldest_ready_age_seconds))},
-    {
-        title: "Oldest unacked",
-        sort: "oldest_unacknowledged_age_seconds",
-        number: true,
-        cell: q => seconds(ifKnown(q, q.oldest_unacknowledged_age_seconds)),
-    },
     {title: "Growth", sort: "messages_details.rate", number: true, cell: growth},
     {title: "Consumers", sort: "consumers", number: true, cell: q => count(ifKnown(q, q.consumers))},
     {title: "Offset lag", sort: "max_offset_lag", number: true, cell: q => (isLog(q) ? behind(q.max_offset_lag) : "")},
@@ -90,6 +83,13 @@ const COLUMNS = [
         cell: q => rate(q.message_stats?.deliver_get_details),
     },
     {title: "Ack", sort: "message_stats.ack_details.rate", number: true, cell: q => rate(q.message_stats?.ack_details)},
+    {title: "Oldest ready", sort: "oldest_ready_age_seconds", number: true, cell: q => seconds(ifKnown(q, q.oldest_ready_age_seconds))},
+    {
+        title: "Oldest unacked",
+        sort: "oldest_unacknowledged_age_seconds",
+        number: true,
+        cell: q => seconds(ifKnown(q, q.oldest_unacknowledged_age_seconds)),
+    },
 ];
 
 export async function queues(parts, context) {
