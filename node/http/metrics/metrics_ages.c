@@ -54,8 +54,8 @@ static void measure(struct walk *w, const struct host *h, const struct queue_sta
 static void add_to_totals(struct walk *w, const struct queue_record *q, const uint64_t values[FIGURES])
 {
     if (split_begins(q->name, PARKING_QUEUE_PREFIX) || split_begins(q->name, TOPOLOGY_MQTT_QUEUE_PREFIX)) return;
-    for (unsigned i = 0; i < FIGURES; i++)
-        if (values[i] != AGE_UNKNOWN) w->totals[i] = i < WAITED ? u64_max(w->totals[i], values[i]) : w->totals[i] + values[i];
+    for (unsigned i = 0; i < WAITED; i++)
+        if (values[i] != AGE_UNKNOWN) w->totals[i] = u64_max(w->totals[i], values[i]);
 }
 
 static void put_line(struct exposition *e, const char *name, struct slice vhost, struct slice queue, double value)
@@ -103,7 +103,8 @@ static bool visit_slice(struct walk *w)
 bool scrape_ages(struct scrape *s, struct exposition *e)
 {
     struct exposition own = {e->out, s->kind == SCRAPE_DETAILED ? "warren_detailed_" : "warren_"};
-    struct walk w = {s, &own};
+    const struct queue_machine_figures *node = &s->totals.machines;
+    struct walk w = {s, &own, {[WAITED] = node->waited_ms, [FIRST_DELIVERIES] = node->first_deliveries * MS_PER_SECOND}};
     while (s->kind == SCRAPE_SUMS && visit_slice(&w)) {
     }
     while (scrape_figure(s, &own, figures, sizeof *figures, FIGURES)) {

@@ -194,6 +194,7 @@ struct queue_machine_figures {             /* nothing but uint64_t */
     uint64_t dead[2][DEAD_LETTER_REASONS]; /* messages that left so: [0] without an exchange for them, [1] with one */
     uint64_t dead_confirmed;               /* dead letters that their targets have */
     uint64_t repeats;                      /* messages that deduplication dropped */
+    uint64_t first_deliveries, waited_ms;  /* as in struct queue_counts */
     uint64_t timers, postponed;            /* now: times that queues wait for; messages that exchanges keep back */
     uint64_t halves;                       /* now: half messages whose transactions are open */
     uint64_t overdue_halves;               /* now: those that are older than all their status checks should take */

@@ -20,13 +20,18 @@ static inline void ages_note_arrival(const struct queue_machine *m, struct level
     timeline_add(&l->timeline, (struct time_mark){number, ages_now_ms(m)}, l->first_page * PAGE_SLOTS);
 }
 
-static inline void ages_note_first_delivery(const struct queue_machine *m, struct queue *q, struct level *l, uint64_t number)
+/* Counts the wait of a message that is about to be delivered, unless it has been delivered before. */
+static inline void ages_note_delivery(struct queue_machine *m, struct queue *q, const struct group_choice *next, bool leads)
 {
-    uint64_t wait_ms = timeline_age_ms(&l->timeline, number, ages_now_ms(m));
+    if (next->slot->redelivered) return;
+    uint64_t wait_ms = timeline_age_ms(&q->levels[next->level]->timeline, next->number, ages_now_ms(m));
     if (wait_ms == AGE_UNKNOWN) return;
     q->last_wait_ms = wait_ms;
     q->counts.waited_ms += wait_ms;
     q->counts.first_deliveries++;
+    if (!leads) return;
+    m->figures.waited_ms += wait_ms;
+    m->figures.first_deliveries++;
 }
 
 /* Call it when a message of `l` has got a delivery count. */

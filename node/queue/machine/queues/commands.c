@@ -1,5 +1,6 @@
 /* Hands each command of the queues part to its file, and applies the small ones. */
 #include "node/queue/machine/get_limit.h"
+#include "node/queue/machine/queues/ages.h"
 #include "node/queue/machine/queues/annotation_limit.h"
 #include "node/queue/machine/queues/handover.h"
 #include "node/queue/machine/queues/hold.h"
@@ -65,6 +66,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     }
     /* An operator who looks at a status check does not answer it. */
     if (!(flags & GET_PAUSED)) delivery_report_send(q, dedup_place(next.level, next.number), effects);
+    ages_note_delivery(m, q, &next, effects != NULL);
     uint64_t dseq = start_delivery(m, q, port, NULL, next.level, next.number, next.slot);
     q->counts.got_no_ack += flags & GET_NO_ACK;
     if (flags & GET_NO_ACK) queue_note_auto_ack(m, q, next.level, next.number);

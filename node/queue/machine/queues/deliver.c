@@ -145,7 +145,6 @@ uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine
                                   .live = true};
     if (q->settings.rules) priority_note_delivery(q, slot);
     level_set_unacked(q->levels[level], number, slot);
-    if (!slot->redelivered) ages_note_first_delivery(m, q, q->levels[level], number);
     window_add(port, dseq, slot->content.size);
     port->unacked++;
     m->queueing->unacked++;
@@ -218,6 +217,7 @@ bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects
         return true;
     }
     if (next.slot->expires_ms && q->reports) delivery_report_send(q, dedup_place(next.level, next.number), effects);
+    ages_note_delivery(m, q, &next, effects != NULL);
     uint64_t dseq = start_delivery(m, q, c->port, c, next.level, next.number, next.slot);
     struct unacked_item item = {.queue = q->id, .number = next.number, .consumer = c->id, .level = next.level};
     if (effects) emit_slot(m, q, c->port, dseq, &item, next.slot, effects);
