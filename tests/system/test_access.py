@@ -294,6 +294,7 @@ def test_http() -> None:
 # --- Another tenant ---
 
 # Members of replies that describe the moment, or the position of a Raft group that all tenants share.
+FIGURES_OF_TIME = ("_details", "_rate", "_age_seconds", "lag_seconds")
 NOT_OF_TENANTS = {"client_port", "Last Log Index", "Last Written", "Last Applied", "Commit Index", "Snapshot Index"}
 # Runs the commands that read in one process, without a vhost and with the first tenant's.
 READING_COMMANDS = """
@@ -312,7 +313,7 @@ def figures_of(value: typing.Any, path: str = "") -> dict[str, typing.Any]:
         return {path: len(value), **figures_of(dict(enumerate(value)), path)}
     if not isinstance(value, dict):
         return {path: value} if isinstance(value, (int, float)) else {}
-    return {name: figure for key, member in value.items() if key not in NOT_OF_TENANTS and not str(key).endswith(("_details", "_rate"))
+    return {name: figure for key, member in value.items() if key not in NOT_OF_TENANTS and not str(key).endswith(FIGURES_OF_TIME)
             for name, figure in figures_of(member, f"{path} {key}").items()}
 
 
