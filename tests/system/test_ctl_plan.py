@@ -99,7 +99,8 @@ def test_folders(node, tmp_path):
     wrong = folder / "wrong.json"
     for text, reason in ((json.dumps({"queues": [queue("a", x_max_length=1)]}), f"in {folder / 'a.json'} and in {wrong}"),
                          ('{"queues": [],\n"queues": []}', "'queues' twice"), ('{\n"queues": [,]}', "line 2"), ("[]", "JSON object"),
-                         ('{"queues": {}}', "array"), ('{"queues": [{"name": "e"}]}', "--vhost"), ('{"é": 1}', "UTF-8")):
+                         ('{"queues": {}}', "array"), ('{"queues": [{"name": "e"}]}', "--vhost"), ('{"é": 1}', "UTF-8"),
+                         ('{"a": NaN}', "NaN")):
         wrong.write_text(text, encoding="latin-1")
         said = warrenctl(node, "apply", folder, expect=DATA)
         assert reason in said and str(wrong) in said, said

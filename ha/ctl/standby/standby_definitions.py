@@ -7,11 +7,17 @@ from ..migrate.migrate_definitions import without
 from ..topology import definitions
 
 Json = dict[str, typing.Any]
+EMPTY: tuple[typing.Any, ...] = (None, "", {}, [])
 REPLAY_PREFIX = "replay/"   # of the offsets that replays store for themselves, which the API does not show
 
 
+def _is_same(own: typing.Any, other: typing.Any) -> bool:
+    """A fenced site's export omits empty members. The primary is not asked for a plan, because it may be older than this tool."""
+    return bool(own == other or (own in EMPTY and other in EMPTY))
+
+
 def _compare(own: Json, primary: Json) -> tuple[Json, Json]:
-    """Returns the definitions that the primary lacks, and those that it has with other values. Both are Warren's exports."""
+    """Returns the definitions that the primary lacks, and those that it has with other values."""
     missing: Json = {}
     differing: Json = {}
     for kind in definitions.ORDER:
@@ -20,7 +26,7 @@ def _compare(own: Json, primary: Json) -> tuple[Json, Json]:
             other = known.get(definitions.identity(kind, entry))
             if other is None:
                 missing.setdefault(kind, []).append(entry)
-            elif other != entry:
+            elif not all(_is_same(value, other.get(key)) for key, value in entry.items()):
                 differing.setdefault(kind, []).append(entry)
     return missing, differing
 

@@ -52,9 +52,14 @@ def _unique(members: list[tuple[str, typing.Any]]) -> Json:
     return result
 
 
+def _refuse_constant(name: str) -> None:
+    raise ValueError(f"{name} is not a JSON value")
+
+
 def _parse(path: pathlib.Path) -> Json:
     try:
-        document = json.loads(sys.stdin.buffer.read() if str(path) == "-" else path.read_bytes(), object_pairs_hook=_unique)
+        data = sys.stdin.buffer.read() if str(path) == "-" else path.read_bytes()
+        document = json.loads(data, object_pairs_hook=_unique, parse_constant=_refuse_constant)
     except OSError as error:
         raise Failure(f"cannot read {path}: {error.strerror}", DATA) from None
     except UnicodeError:

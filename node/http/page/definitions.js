@@ -3,6 +3,7 @@ import {ask, button, counted, someOf} from "./actions.js";
 import {call} from "./api.js";
 import {count, h, put} from "./dom.js";
 import {saveFile} from "./download.js";
+import {errorSentences, plainError} from "./errors.js";
 import {form} from "./forms.js";
 import {parseJson} from "./json.js";
 import {indentJson} from "./payload.js";
@@ -25,7 +26,8 @@ export function importForm() {
         if (parseJson(text)?.original_vhost_name !== undefined)
             throw new Error(`${file.name} is the export of one virtual host. Import it with rabbitmqadmin, or with POST /api/definitions/VHOST.`);
         const planned = await call("POST", "cluster/definitions/plan", `{"import": true, "definitions": ${text}}`);
-        if (planned.refused?.length) throw new Error(planned.refused.map(entry => `${nounOf(entry)} ${labelOf(entry)}: ${entry.reason}`).join("\n"));
+        if (planned.refused.length)
+            throw new Error(planned.refused.map(entry => errorSentences(`${nounOf(entry)} ${labelOf(entry)}: ${plainError(entry.reason)}`)).join("\n"));
         put(plan, planView(file.name, planned), h("div", {className: "tools"}, button("Import", () => carryOut(file.name, text, planned, plan), true)));
         return null;
     });
