@@ -82,6 +82,11 @@ def test_fields_secrets_and_refusals(node):
     assert api.get("/queues/%2F/retry")["arguments"]["x-message-ttl"] == 9000
     for request in ({"prune": {"kinds": ["queue"]}}, {"prune": {"vhost": ["/"]}}, {"prune": True}, {"discrad": True}):
         apply(api, {"queues": []}, 400, **request)
+    for path, ignored in (("/definitions/%2F", {"queues": [], "limits": {"max-queues": 5}}),
+                          ("/definitions/%2F", {"queues": [], "metadata": {"default_queue_type": "quorum"}}),
+                          ("/definitions", {"vhosts": [{"name": "/", "limits": {"max-queues": 5}}]})):
+        assert names(api.post(path, ignored).json["kept"]) == [("vhosts", "/")], ignored
+    api.post("/definitions/%2F", api.get("/definitions/%2F"), 204)
     assert "no section" in api.post("/definitions", {"tags": [], "metadata": {}, "limits": {}}, 400).json["reason"]
 
 

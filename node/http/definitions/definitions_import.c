@@ -617,7 +617,7 @@ static void apply_policies_early(struct import *i)
 {
     struct http *h = i->request->http;
     if (!i->policies.count) return;
-    policy_batch_hold_back(&i->policies, i->request, told, i);
+    if (json_array_size(plan_list(i->plan, "refused"))) policy_batch_hold_back(&i->policies, i->request, told, i);
     if (!json_array_size(i->plan->new_arguments) && !policy_batch_needs_bindings(&i->policies, h))
         policy_batch_apply(&i->policies, i->request, i->held, told, i);
 }
@@ -726,6 +726,28 @@ static void check_sections(struct import *i, const json_t *file)
         report(i, "the", slice_str("file"), "it has no section of definitions, such as queues");
 }
 
+/* An import takes the limits of a vhost from the parameters, and the file of one vhost does not change the vhost itself. */
+static void compare_vhost(struct import *i, struct slice name, const json_t *o)
+{
+    static const char *const described[] = {"description", "tags", "metadata", NULL};
+    json_t *stored = stored_value(i, (struct item_name){.kind = REGISTRY_VHOST, .name = name}), *value;
+    const char *limit;
+    if (!stored) return;
+    if (!json_object_get(stored, "description")) json_put(stored, "description", json_string("")); /* as it is exported */
+    json_t *given = definitions_project(o, described), *current = vhost_value(NULL, stored);
+    json_t *wanted = vhost_value(given, json_deep_copy(current));
+    if (i->vhost.data && !json_equal(current, wanted))
+        remark(i, "kept", "vhosts", name, "the file of one vhost does not change the metadata of that vhost");
+    json_object_foreach(json_object_get(o, "limits"), limit, value)
+    {
+        if (!is_stored(i, (struct item_name){REGISTRY_VHOST_LIMIT, name, slice_str(limit)}, value))
+            remark(i, "kept", "vhosts", name, "its limits are ignored here; put them into a parameter of the component vhost-limits");
+    }
+    json_decref(given);
+    json_decref(current);
+    json_decref(wanted);
+}
+
 static void go_through(struct import *i)
 {
     struct plan *p = i->plan;
@@ -741,7 +763,12 @@ static void go_through(struct import *i)
 void import_rehearse(struct plan *p)
 {
     p->rehearsal = rehearsal_open(p->request);
-    go_through(&(struct import){p, p->request, p->vhost, .rehearsal = p->rehearsal});
+    struct import i = {p, p->request, p->vhost, .rehearsal = p->rehearsal};
+    const json_t *o;
+    go_through(&i);
+    if (p->vhost.data) compare_vhost(&i, p->vhost, p->file);
+    for (size_t k = 0; !p->vhost.data && (o = json_array_get(json_object_get(p->file, "vhosts"), k)); k++)
+        compare_vhost(&i, json_text(o, "name"), o);
 }
 
 void import_carry_out(struct plan *p)
@@ -766,7 +793,7 @@ static void collect_policies(const struct import *i, const json_t *file, const c
     }
 }
 
-void import_choose_steps(struct plan *p, bool in_parts)
+void import_choose_steps(struct plan *p)
 {
     struct import i = {p, p->request, p->vhost};
     struct policy_batch policies = {0};
@@ -774,7 +801,7 @@ void import_choose_steps(struct plan *p, bool in_parts)
     collect_policies(&i, p->file, "parameters", &policies);
     collect_policies(&i, p->file, "policies", &policies);
     add_pruned_policies(p, &policies);
-    if (!(in_parts ? import_steps_plan_parts : import_steps_plan)(&p->steps, &subject, &p->reasons)) {
+    if (!import_steps_plan(&p->steps, &subject, &p->reasons)) {
         p->refused++;
         json_t *reason = json_slice(buf_slice(&p->reasons));
         plan_append(p, "refused", json_pack("{s:s,s:s,s:o}", "kind", "policies", "name", "", "reason", reason), NULL);

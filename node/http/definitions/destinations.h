@@ -1,6 +1,5 @@
 /* Finds the queues and exchanges to which the broker itself sends messages, for example as dead letters. An import
- * completes these destinations before anything that feeds them. warrenctl does the same for a file that is
- * sent in parts.
+ * completes these destinations before anything that feeds them.
  *
  * Objects of the same name in different vhosts count as one, which errs on the safe side.
  *

@@ -48,16 +48,16 @@ static void answer_import(struct plan *p, struct answer *a, json_t *remarks)
     json_decref(remarks);
 }
 
-/* The order is checked on a rehearsal of its own, whatever this one has refused if `skips_refused`. */
-static void end_rehearsal(struct plan *p, bool skips_refused, bool in_parts)
+/* Closes the rehearsal, because the choice of the steps can open another one. */
+static void end_rehearsal(struct plan *p, bool skips_refused)
 {
-    if (p->rehearsal) rehearsal_close(p->rehearsal);
+    rehearsal_close(p->rehearsal);
     p->rehearsal = NULL;
     if (skips_refused) {
         p->refused = 0;
         buf_clear(&p->reasons);
     }
-    if (!p->refused) import_choose_steps(p, in_parts);
+    if (!p->refused) import_choose_steps(p);
 }
 
 /* Returns the remarks, which are empty if nothing was done. */
@@ -66,10 +66,9 @@ static json_t *import(struct plan *p, bool skips_refused)
     if (!confirm_topology(p)) return json_object();
     import_rehearse(p);
     consequences_list(p);
-    end_rehearsal(p, skips_refused, false);
+    end_rehearsal(p, skips_refused);
     if (p->refused) return json_object();
     import_carry_out(p);
-    /* Every release of warrenctl recognises this exact sentence, and then continues with the next part. */
     if (p->refused && !skips_refused) buf_printf(&p->reasons, "\nThe rest of the file was brought in.");
     return remarks_of(p);
 }
@@ -104,14 +103,12 @@ static json_t *list_queue_policies(struct rehearsal *r)
 
 static json_t *check_import(struct plan *p)
 {
-    struct request *r = p->request;
-    bool lists_queues = request_flag(r, "queue_policies");
-    if (!request_flag(r, "order_only")) import_rehearse(p);
+    import_rehearse(p);
     json_t *remarks = remarks_of(p);
-    if (lists_queues) json_put(remarks, "queues", p->rehearsal ? list_queue_policies(p->rehearsal) : json_array());
+    if (request_flag(p->request, "queue_policies")) json_put(remarks, "queues", list_queue_policies(p->rehearsal));
     if (json_object_size(remarks) || json_array_size(plan_list(p, "left_out")))
         json_object_set(remarks, "left_out", plan_list(p, "left_out"));
-    end_rehearsal(p, false, request_flag(r, "bindings_first"));
+    end_rehearsal(p, false);
     return remarks;
 }
 
@@ -172,7 +169,7 @@ static void make_plan(struct plan *p)
     consequences_list(p);
     lost_access_list(p);
     plan_put_digest(p);
-    if (!p->refused) import_choose_steps(p, false);
+    if (!p->refused) import_choose_steps(p);
 }
 
 /* Returns the status of the answer. */

@@ -9,8 +9,6 @@
 #include "router/json.h"
 #include "router/policy.h"
 
-#define REFUSAL "the import could lose messages: " /* warrenctl recognises this text. */
-
 static struct slice vhost_of(const struct import_subject *s, const json_t *o)
 {
     return s->vhost.data ? s->vhost : json_text(o, "vhost");
@@ -104,9 +102,9 @@ static bool plan_binding_first(struct import_steps *steps, const struct import_s
     }
     if (lifted)
         buf_printf(reason,
-                   REFUSAL "it changes the limits of queue '%.*s' in vhost '%.*s', and has too many new dead-letter or "
-                           "alternate bindings for one step (%d, in one request), so their messages could meet the old "
-                           "limits. Set the new policy of that queue first, and repeat the import",
+                   "the import could lose messages: it changes the limits of queue '%.*s' in vhost '%.*s', and has too many new "
+                   "dead-letter or alternate bindings for one step (%d), so their messages could meet the old limits. Set the new "
+                   "policy of that queue first, and repeat the import",
                    SLICE_ARG(json_text(lifted, "name")), SLICE_ARG(vhost_of(s, lifted)), IMPORT_STEP_MAX);
     mem_free(before);
     rehearsal_close(r);
@@ -186,16 +184,6 @@ bool import_steps_plan(struct import_steps *steps, const struct import_subject *
     *steps = (struct import_steps){0};
     if (objects <= IMPORT_STEP_MAX || !s->policies->count) return true;
     return !policy_batch_needs_bindings(s->policies, s->request->http) || plan_large_file(steps, s, reason);
-}
-
-bool import_steps_plan_parts(struct import_steps *steps, const struct import_subject *s, struct buf *reason)
-{
-    *steps = (struct import_steps){0};
-    if (!node_confirm_topology(s->request->http->params.node)) {
-        buf_printf(reason, REFUSAL "the current limits are unknown; check that a majority of the nodes is running");
-        return false;
-    }
-    return plan_binding_first(steps, s, json_object_get(s->file, "queues"), reason);
 }
 
 bool import_steps_binds_late(const struct import_steps *steps, const json_t *binding)

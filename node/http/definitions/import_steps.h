@@ -27,9 +27,6 @@ struct import_subject {
 /* Fills `steps`, and changes nothing. Returns false and appends to `reason` if the import could lose messages. */
 bool import_steps_plan(struct import_steps *steps, const struct import_subject *s, struct buf *reason);
 
-/* The same for a client that will bind the file's queues in earlier requests than the one with its policies. */
-bool import_steps_plan_parts(struct import_steps *steps, const struct import_subject *s, struct buf *reason);
-
 /* Returns true if the binding comes after the other destinations, because its own destination passes messages on. */
 bool import_steps_binds_late(const struct import_steps *steps, const json_t *binding);
 

@@ -55,9 +55,9 @@ json_t *plan_compare(const json_t *from, const json_t *to);
 
 /* Opens the rehearsal, and tries the file in it. Lists what is "refused", "left_out" and "kept". */
 void import_rehearse(struct plan *p);
-/* Fills `steps`, or counts a refusal if no order is safe. With `in_parts`, the bindings come in earlier requests. */
-void import_choose_steps(struct plan *p, bool in_parts);
-/* Changes the cluster, and lists what has "failed". That does not keep the rest from being done, except for deletions. */
+/* Fills `steps`, or counts a refusal if no order is safe. */
+void import_choose_steps(struct plan *p);
+/* Changes the cluster, and lists what has "failed". A failure holds back only deletions, and what could lose messages. */
 void import_carry_out(struct plan *p);
 
 /* --- prune.c --- */
