@@ -56,8 +56,8 @@ FAMILIES = {
         "clear_global_parameter clear_parameter list_global_parameters list_parameters set_global_parameter "
         "set_parameter"),
     "topology.policies": (
-        "clear_operator_policy clear_policy list_operator_policies list_policies list_policies_that_match "
-        "remove_classic_queue_mirroring_from_policies set_operator_policy set_policy"),
+        "clear_operator_policy clear_policy list_operator_policies list_policies list_policies_that_match list_queue_settings "
+        "remove_classic_queue_mirroring_from_policies set_operator_policy set_policy set_queue_arguments"),
     "node.runtime": (
         "close_all_connections close_all_user_connections close_connection force_gc list_node_auth_attempt_stats "
         "reset_node_auth_attempt_metrics reset_stats_db"),
@@ -126,7 +126,8 @@ DRY_RUN_ON_NODE = frozenset((
     "clear_policy clear_topic_permissions clear_user_limits clear_vhost_limits delete_queue delete_shovel delete_user delete_vhost "
     "disable_vhost_deletion_protection enable_vhost_deletion_protection purge_queue remove_classic_queue_mirroring_from_policies "
     "set_cluster_name set_global_parameter set_operator_policy set_parameter set_permissions set_permissions_globally set_policy "
-    "set_topic_permissions set_user_limits set_user_tags set_vhost_limits set_vhost_tags trace_off trace_on update_vhost_metadata").split())
+    "set_queue_arguments set_topic_permissions set_user_limits set_user_tags set_vhost_limits set_vhost_tags trace_off trace_on "
+    "update_vhost_metadata").split())
 # These change nothing, and neither do the commands that begin with READ_ONLY_PREFIXES, so they run as usual with --dry-run.
 READ_ONLY = frozenset((
     "alarms authenticate_user cluster_status doctor environment explain federation_status listeners ping plan quorum_status "

@@ -114,6 +114,7 @@ const struct route_entry route_table[] = {
     {"/api/queues/{}", TAG_MANAGEMENT, READS_REPLICAS, GET = api_queues_list},
     {"/api/queues/{}/{}", TAG_MANAGEMENT, DRY_RUNS_DELETE, GUARD = guard_queue, READS_REPLICAS, CHANGES_QUEUES, GET = api_queue_get,
      PUT = api_queue_put, DELETE = api_queue_delete},
+    {"/api/queues/{}/{}/arguments", TAG_MANAGEMENT, DRY_RUNS, GUARD = guard_queue, USES_QUEUES(PUT), PUT = api_queue_arguments_put},
     {"/api/queues/{}/{}/bindings", TAG_MANAGEMENT, GET = api_queue_bindings},
     {"/api/queues/{}/{}/contents", TAG_MANAGEMENT, DRY_RUNS_DELETE, GUARD = guard_queue_read, USES_QUEUES(DELETE),
      DELETE = api_queue_purge},

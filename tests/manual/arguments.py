@@ -14,7 +14,7 @@ PAGE = "docs/reference/arguments.md"
 DESCRIPTIONS = f"{described.FOLDER}/arguments.txt"
 PRINTER = ("tests/manual/setting_tables.c", "router/setting_table.c", "base/check.c")
 UNDOCUMENTED = {
-    "x-half", "x-half-", "x-parked-",   # prefixes
+    "x-half", "x-half-", "x-kafka-", "x-parked-", "x-subscription-",   # prefixes
     "x-amz-content-sha256", "x-amz-date", "x-amz-security-token", "x-amz-server-side-encryption",   # HTTP headers for AWS
     "x-amz-server-side-encryption-aws-kms-key-id", "x-aws-ec2-metadata-token",
     "x-opt-mqtt-client-id", "x-reply-to-topic",     # the protocol pages describe them

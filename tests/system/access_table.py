@@ -155,6 +155,7 @@ COMMANDS = [
     "browse_messages team.queue", "peek team.queue 1", "explain queue team.queue", "explain message team.exchange k", "trace k",
     "quorum_status team.queue", "stream_status team.stream", "list_stream_tracking team.stream", "list_user_permissions maker",
     "list_user_topic_permissions maker", "list_policies_that_match team.queue", "export_definitions -", "list_kafka_offsets team.group",
+    "list_queue_settings team.queue",
     "list_kafka_members team.group", "list_stream_group_consumers --stream team.stream --reference team", "check_port_listener 1",
     "check_protocol_listener amqp", "list_user_limits --global", "list_vhost_limits --global",
     "check_for_quorum_queues_without_an_elected_leader .*", *"""
@@ -191,6 +192,7 @@ OTHER_COMMANDS = """
     restart_federation_link restart_shovel restart_stream restart_vhost restore resume_listeners resume_queue return_messages revive
     revive_zone rolling rotate_logs runtime_thread_stats schema_info scrub set set_aside set_cluster_name set_disk_free_limit
     set_global_parameter set_log_level set_operator_policy set_parameter set_permissions set_permissions_globally set_policy
+    set_queue_arguments
     set_preferred_leaders set_stream_retention_policy set_topic_permissions set_user_limits set_user_tags set_vhost_limits set_vhost_tags
     set_vm_memory_high_watermark shrink shutdown standby start_app start_links stop stop_app support_bundle suspend_listeners sync_queue
     trace_off trace_on transfer_leadership unpark_messages update_cluster_nodes update_vhost_metadata upgrade wait""".split()
@@ -199,6 +201,7 @@ TABLE = [
     # Vhosts, queues, exchanges and messages: permissions decide, whatever the tag and the protocol.
     Row(MEMBERS, "GET /api/queues/{v}", amqp=("basic.qos", {}), stream=("open", ""), stomp=("BEGIN", {"transaction": "t"})),
     Row(CONFIGURE, "PUT /api/queues/{v}/{q}", {"durable": True}, ("queue.declare", {"queue": "{q}", "durable": True})),
+    Row(CONFIGURE, "PUT /api/queues/{v}/{q}/arguments", {"arguments": {}}),
     Row(CONFIGURE, "PUT /api/queues/{v}/{s}", {"durable": True, "arguments": {"x-queue-type": "stream"}},
         ("queue.declare", {"queue": "{s}", "durable": True, "arguments": {"x-queue-type": "stream"}}), ("create", "{s}")),
     Row(CONFIGURE, "DELETE /api/queues/{v}/{s}", amqp=("queue.delete", {"queue": "{s}"}), stream=("delete", "{s}"),

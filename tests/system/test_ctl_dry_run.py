@@ -25,11 +25,13 @@ set_permissions -p shop app a b c; set_permissions_globally app d e f; clear_per
 clear_topic_permissions app; set_policy p ^q {"max-length":1,"ha-mode":"all"}; remove_classic_queue_mirroring_from_policies
 clear_policy p; set_operator_policy p ^q {"max-length":1}; clear_operator_policy p; set_parameter federation-upstream u {"uri":"amqp://"}
 clear_parameter federation-upstream u; set_parameter shovel s ~; delete_shovel s; set_global_parameter g 1; clear_global_parameter g
-set_cluster_name other; purge_queue full; delete_queue full; delete_vhost shop; delete_user app"""
+set_cluster_name other; set_queue_arguments full {"x-max-length":9}
+purge_queue full; delete_queue full; delete_vhost shop; delete_user app"""
 REFUSED = """set_policy p ( {"max-length":1}; set_policy -p none p ^q {"max-length":1}; set_policy p ^q {"max-lenght":1}
 set_operator_policy p ^q {"dead-letter-exchange":"x"}; clear_policy none; set_parameter shovel s {}; set_permissions none a b c
 set_permissions guest ( b c; add_user guest x; delete_user none; add_vhost v --default-queue-type none; delete_vhost none
 delete_vhost kept; set_vhost_limits {"max-none":1}; delete_queue none; delete_queue full --if-empty; purge_queue none
+set_queue_arguments full {"x-max-priority":3}; set_queue_arguments none {}
 set_policy p ^q {"max-length":1} --username reader --password secret; purge_queue full --username reader --password secret"""
 
 

@@ -114,6 +114,7 @@ def _binding_end(name):
 
 QUEUE = {
     "name": _same, "durable": _same, "auto_delete": _same, "arguments": _arguments_or_none, "policy": field(),
+    "combined_policies": field(),
     "operator_policy": field(), "effective_policy_definition": lambda row, _: Arguments(
         row.get("effective_policy_definition") or {}),
     "pid": queue_pid, "owner_pid": owner_pid, "exclusive": exclusive, "exclusive_consumer_pid": lambda row, _: None,

@@ -13,27 +13,26 @@ from .explain_consumers import holder_lines, reader_lines
 
 SECTION = "Monitoring, observability and health checks"
 KINDS = {"queue": (1, 1), "node": (0, 1), "message": (1, 2)}
-# What of a queue's settings answers questions: (key of an argument, of a policy, the sentence).
+# What of a queue's settings answers questions: (the argument without x-, the sentence).
 SETTINGS = (
-    ("x-message-ttl", "message-ttl", "messages expire after {} ms"),
-    ("x-expires", "expires", "the queue is deleted after {} ms without use"),
-    ("x-max-length", "max-length", "the queue holds at most {} ready messages"),
-    ("x-max-length-bytes", "max-length-bytes", "the queue holds at most {} bytes of ready messages"),
-    ("x-overflow", "overflow", "the overflow behaviour is {}"),
-    ("x-dead-letter-exchange", "dead-letter-exchange", "rejected and expired messages are dead-lettered to exchange '{}'"),
-    ("x-delivery-limit", "delivery-limit", "a message is redelivered at most {} times"),
-    ("x-single-active-consumer", None, "only one consumer is active at a time"),
-    ("x-message-group", "message-group", "messages with the same value of header '{}' are delivered in order, to one consumer at a time"),
-    ("x-fair-key", "fair-key", "the values of header '{}' take turns"),
-    ("x-max-priority", "max-priority", "the maximum priority is {}"),
-    ("x-delivery-rate", "delivery-rate", "the delivery rate is limited to {}"),
-    ("x-delivery-burst", "delivery-burst", "a delivery rate allows bursts of {} messages"),
-    ("x-max-unacked", "max-unacked", "consumers hold at most {} unacknowledged messages in total"),
-    ("x-delayed-retry-delays", "delayed-retry-delays", "the retry delays are {}"),
+    ("message-ttl", "messages expire after {} ms"),
+    ("expires", "the queue is deleted after {} ms without use"),
+    ("max-length", "the queue holds at most {} ready messages"),
+    ("max-length-bytes", "the queue holds at most {} bytes of ready messages"),
+    ("overflow", "the overflow behaviour is {}"),
+    ("dead-letter-exchange", "rejected and expired messages are dead-lettered to exchange '{}'"),
+    ("delivery-limit", "a message is redelivered at most {} times"),
+    ("single-active-consumer", "only one consumer is active at a time"),
+    ("message-group", "messages with the same value of header '{}' are delivered in order, to one consumer at a time"),
+    ("fair-key", "the values of header '{}' take turns"),
+    ("max-priority", "the maximum priority is {}"),
+    ("delivery-rate", "the delivery rate is limited to {}"),
+    ("delivery-burst", "a delivery rate allows bursts of {} messages"),
+    ("max-unacked", "consumers hold at most {} unacknowledged messages in total"),
+    ("delayed-retry-delays", "the retry delays are {}"),
 )
-# The lower of the argument and the policy limits the queue.
-BOTH_APPLY = ("message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit", "delivery-rate", "delivery-burst",
-              "max-unacked")
+SOURCES = {"argument": "the argument {}", "policy": "the policy {}", "operator_policy": "the operator policy {}",
+           "topic": "the configuration of its Kafka topic", "default": "default"}
 
 
 def check_words(call):
@@ -157,20 +156,20 @@ def what_waits(queue):
         yield "The queue has no consumers." if unacked else "The queue is idle: it has no messages and no consumers."
 
 
-def describe(sentence: str, key: str | None, value: object) -> str:
+def describe(sentence: str, key: str, value: object) -> str:
     if key == "delivery-limit" and str(value).startswith("-"):
         return "there is no limit on redeliveries"
     return sentence.format(f"{value}/s" if key == "delivery-rate" and "/" not in str(value) else value)
 
 
 def limits_of(queue):
-    arguments, policy = queue.get("arguments") or {}, queue.get("effective_policy_definition") or {}
-    for argument, key, sentence in SETTINGS:
-        if argument in arguments:
-            yield f"Set by the argument {argument}: {describe(sentence, key, arguments[argument])}."
-        if key in policy and (argument not in arguments or key in BOTH_APPLY):
-            names = [name for name in (queue.get("policy"), queue.get("operator_policy")) if name]
-            yield f"Set by the policy {' and '.join(map(format, names))}: {describe(sentence, key, policy[key])}."
+    arguments, in_force = queue.get("arguments") or {}, queue.get("effective_settings") or {}
+    for key, sentence in SETTINGS:
+        origin = in_force.get(key, {})
+        if origin and (origin["source"], key) != ("default", "dead-letter-exchange"):    # jms_lines() says where they go.
+            yield f"Set by {SOURCES[origin['source']].format(origin.get('name'))}: {describe(sentence, key, origin['value'])}."
+        if f"x-{key}" in arguments and origin.get("source") != "argument":
+            yield f"The argument x-{key} is overridden. By it, {describe(sentence, key, arguments[f'x-{key}'])}."
 
 
 def jms_lines(queue: dict[str, Any]) -> list[str]:

@@ -3,10 +3,11 @@
 import re
 
 from ..access.access import list_in_vhost, no_such_vhost
+from ..cli.call import Call
 from ..cli.formatters import Rows
 from ..cli.outcome import Failure
 from ..client.api import path_of
-from ..commands import CTL, DIAGNOSTICS, command
+from ..commands import CTL, DIAGNOSTICS, OWN, command
 from ..queues.queues import queue_of
 from . import definitions
 from .parameters import clear, decoded, value_text, write
@@ -20,11 +21,22 @@ KINDS = {"all": ("queues", "exchanges"), "queues": ("queues",), "exchanges": ("e
 QUEUE_TYPES = {"classic_queues": "classic", "quorum_queues": "quorum", "streams": "stream"}
 
 
+def policy_rows(columns: tuple[str, ...], policies: list[dict]) -> Rows:
+    """Scripts read RabbitMQ's columns, so `combine` appears only once it is used."""
+    more = ("combine",) if any(policy.get("combine") for policy in policies) else ()
+    return Rows(columns + more, [{**dict.fromkeys(more, False), **policy, "definition": value_text(policy["definition"])}
+                                 for policy in policies])
+
+
 def family(prefix, path, noun, noun_in_banner, default_to):
     """set_, clear_ and list_ of one kind of policy."""
+    combining = [] if prefix else [("--combine", "add these keys to the policy that applies anyway, instead of replacing it")]
+
     @command(f"set_{prefix}policy",
-             "[--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>] <name> <pattern> <definition>",
-             f"Sets or updates {noun}", SECTION, words=(3, 3), switches={"priority": int, "apply-to": str},
+             f"[--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>]{'' if prefix else ' [--combine]'} <name> <pattern> "
+             "<definition>",
+             f"Sets or updates {noun}", SECTION, words=(3, 3),
+             switches={"priority": int, "apply-to": str, **({} if prefix else {"combine": bool})},
              banner=lambda call: (f'Setting {noun_in_banner} "{call.words[0]}" for pattern "{call.words[1]}" to '
                                   f'"{call.words[2]}" '
                                   f'with priority "{call.option("priority", 0)}" for vhost "{call.vhost}" ...'),
@@ -33,7 +45,7 @@ def family(prefix, path, noun, noun_in_banner, default_to):
                        "the highest priority applies"),
                       ("<definition>", "policy keys and their values, as a JSON object"),
                       ("--apply-to <queues | exchanges | all | classic_queues | quorum_queues | streams>",
-                       "the kind of object that the policy applies to (default: all)")],
+                       "the kind of object that the policy applies to (default: all)"), *combining],
              examples=[(f"set_{prefix}policy short '^tmp' '{{\"max-length\":1000,\"message-ttl\":60000}}' --apply-to "
                         f"queues",
                         "limit queues whose names begin with tmp to 1000 messages, with a message TTL of one minute")])
@@ -41,6 +53,8 @@ def family(prefix, path, noun, noun_in_banner, default_to):
         name, pattern, definition = call.words
         body = {"vhost": call.vhost, "name": name, "pattern": pattern, "definition": decoded(definition),
                 "priority": call.option("priority", 0), "apply-to": call.option("apply-to", default_to)}
+        if call.option("combine", False):
+            body["combine"] = True
         if not isinstance(body["definition"], dict):
             raise Failure("Validation failed\n\nthe definition must be a JSON object\n")
         if not call.has_vhost():
@@ -69,7 +83,7 @@ def family(prefix, path, noun, noun_in_banner, default_to):
         found = list_in_vhost(call, path_of(path, call.vhost))
         if not found and not call.has_vhost():
             raise no_such_vhost(call.vhost)
-        return Rows(COLUMNS, [{**row, "definition": value_text(row["definition"])} for row in found])
+        return policy_rows(COLUMNS, found)
 
 
 family("", "policies", "a policy", "policy", "all")
@@ -94,9 +108,30 @@ def list_policies_that_match(call):
     matching = [policy for policy in call.api.get(path_of("policies", call.vhost))
                 if f"{kind}s" in KINDS.get(policy["apply-to"], ()) and re.search(policy["pattern"], name)
                 and QUEUE_TYPES.get(policy["apply-to"], queue_type) == queue_type]
-    matching.sort(key=lambda policy: -policy["priority"])
-    return Rows(("name", "apply-to", "pattern", "priority", "definition"),
-                [{**policy, "definition": value_text(policy["definition"])} for policy in matching])
+    matching.sort(key=lambda policy: (policy.get("combine", False), -policy["priority"]))
+    return policy_rows(("name", "apply-to", "pattern", "priority", "definition"), matching)
+
+
+@command("list_queue_settings", "[--vhost <vhost>] <queue> [--no-table-headers]",
+         "Lists the settings that are in force for a queue, and where each comes from", SECTION, OWN, words=(1, 1),
+         banner=lambda call: f"Listing the settings of queue '{call.words[0]}' in vhost '{call.vhost}' ...")
+def list_queue_settings(call: Call) -> Rows:
+    settings = queue_of(call, call.words[0]).get("effective_settings", {})
+    return Rows(("setting", "value", "source", "name"),
+                [{"setting": key, "name": "", **origin, "value": value_text(origin["value"])} for key, origin in sorted(settings.items())])
+
+
+@command("set_queue_arguments", "[--vhost <vhost>] <queue> <arguments>",
+         "Changes arguments of a queue, which keeps its messages and consumers", SECTION, OWN, words=(2, 2),
+         banner=lambda call: f"Changing the arguments of queue '{call.words[0]}' in vhost '{call.vhost}' ...",
+         details=[("<arguments>", "a JSON object; null removes an argument, and those that it does not name stay")],
+         examples=[("set_queue_arguments retry '{\"x-message-ttl\":9000}'", "give new messages a TTL of 9 seconds")])
+def set_queue_arguments(call: Call) -> None:
+    name, changes = call.words[0], decoded(call.words[1])
+    if not isinstance(changes, dict):
+        raise Failure("Validation failed\n\nthe arguments must be a JSON object\n")
+    arguments = {key: value for key, value in {**queue_of(call, name)["arguments"], **changes}.items() if value is not None}
+    call.api.put(path_of("queues", call.vhost, name, "arguments"), {"arguments": arguments})
 
 
 @command("remove_classic_queue_mirroring_from_policies", "",

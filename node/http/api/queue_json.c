@@ -80,6 +80,7 @@ static void put_policies(json_t *o, const struct queue_facts *q)
 {
     json_put(o, "policy", json_string_or_null(q->policy));
     json_put(o, "operator_policy", json_string_or_null(q->operator_policy));
+    if (q->combined_policies) json_put(o, "combined_policies", json_incref(q->combined_policies));
     json_put(o, "effective_policy_definition", q->definition ? json_incref(q->definition) : json_object());
 }
 
@@ -201,7 +202,7 @@ json_t *queue_json(struct http *h, const struct view *v, const struct members *m
     if (q->quota.limit_bytes >= 0) json_put(o, "vhost_storage_quota", quota_json(&q->quota));
     json_put(o, "here", json_boolean(q->here));
     if (listing_uses(listing, "members,online,slave")) put_replicas(o, m, q);
-    if (listing_uses(listing, "policy")) put_policies(o, q);
+    if (listing_uses(listing, "policy,combined_policies")) put_policies(o, q);
     json_put(o, "internal", json_false());
     json_put(o, "internal_owner", json_false());
     if (q->delivery_limit != QUEUE_NO_LIMIT) json_put(o, "delivery_limit", json_integer(q->delivery_limit));

@@ -39,6 +39,7 @@ export const features = x =>
         x.exclusive && "Excl",
         x.internal && "I",
         x.policy && `policy ${x.policy}`,
+        ...(x.combined_policies ?? []).map(name => `policy ${name}`),
         x.operator_policy && `operator policy ${x.operator_policy}`,
         ...Object.keys(x.arguments ?? {}).filter(key => key !== "x-queue-type").map(key => key.replace(/^x-/, "")),
     ]);
@@ -173,6 +174,7 @@ export async function exchange([vhost, name], context) {
             Features: features(x),
             Arguments: plain(x.arguments),
             Policy: x.policy,
+            "Combining policies": x.combined_policies?.join(", "),
             "Messages in": x.message_stats
                 ? `${count(x.message_stats.publish_in)} ${rate(x.message_stats.publish_in_details)}`
                 : undefined,

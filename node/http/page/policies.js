@@ -17,11 +17,13 @@ const TYPES = [
     {route: "operator-policies", noun: "operator policy", member: "operator_policy", title: "Operator policies", form: "Add / update an operator policy", targets: TARGETS},
 ];
 
+const hasPolicy = (object, member, name) => object[member] === name || (member === "policy" && object.combined_policies?.includes(name));
+
 /** Returns the queues and exchanges on which the policy is in effect, or null if they are unknown. */
 async function governed(type, {vhost, name}) {
-    const lists = await Promise.all(["queues", "exchanges"].map(list => lookUp(`${path(list, vhost)}?columns=name,${type.member}`)));
+    const lists = await Promise.all(["queues", "exchanges"].map(list => lookUp(`${path(list, vhost)}?columns=name,${type.member},combined_policies`)));
     if (lists.includes(null)) return null;
-    const [queues, exchanges] = lists.map(list => list.filter(one => one[type.member] === name).map(one => one.name));
+    const [queues, exchanges] = lists.map(list => list.filter(one => hasPolicy(one, type.member, name)).map(one => one.name));
     return {queues, exchanges};
 }
 
@@ -36,13 +38,14 @@ const policyKind = (type, vhosts) => ({
         {name: "to", label: "Apply to", options: type.targets},
         {name: "priority", label: "Priority", type: "number", value: 0},
         {name: "definition", label: "Definition", type: "lines", hint: "max-length=10000\nmessage-ttl=60000", required: true},
+        ...(type.member === "policy" ? [{name: "combine", label: "Add its keys to the policy that applies anyway", type: "check"}] : []),
     ],
     list: ({vhost}) => path(type.route, vhost),
     place: ({vhost, name}) => path(type.route, vhost, name),
-    show: policy => ({...policy, to: policy["apply-to"], priority: plain(policy.priority), definition: writeArguments(policy.definition)}),
-    body({pattern, to, priority, definition}, stored) {
+    show: policy => ({combine: false, ...policy, to: policy["apply-to"], priority: plain(policy.priority), definition: writeArguments(policy.definition)}),
+    body({pattern, to, priority, definition, combine}, stored) {
         if (!pattern && stored?.pattern !== "") throw new Error("Enter a pattern. The pattern .* matches all names.");
-        return {pattern, "apply-to": to, priority: readInteger(priority, "The priority"), definition: readSettings(definition)};
+        return {pattern, "apply-to": to, priority: readInteger(priority, "The priority"), definition: readSettings(definition), ...(combine && {combine})};
     },
     async effects(key) {
         const found = await governed(type, key);
@@ -52,14 +55,15 @@ const policyKind = (type, vhosts) => ({
     },
 });
 
-/** Returns the column with each policy's queues. The broker says which they are, because only one policy of a type applies. */
+/** Returns the column with each policy's queues. The broker says which they are, because a policy that matches need not apply. */
 async function matchingQueues({member}, place) {
-    const {items, page_count: pages} = (await lookUp(`${place}?page=1&page_size=${QUEUES_MAX}&columns=vhost,name,${member}`)) ?? {};
-    function cell({vhost, name, "apply-to": target}) {
+    const {items, page_count: pages} = (await lookUp(`${place}?page=1&page_size=${QUEUES_MAX}&columns=vhost,name,${member},combined_policies`)) ?? {};
+    function cell({vhost, name, combine, "apply-to": target}) {
         if (target === "exchanges") return "";
-        const listLink = text => h("a", {href: `#/queues?${new URLSearchParams({vhost, [member]: name})}`}, text);
-        if (!items || pages > 1) return listLink("Show queues");
-        const queues = items.filter(q => q.vhost === vhost && q[member] === name);
+        // The list of queues has no filter for combining policies.
+        const listLink = text => (combine ? text : h("a", {href: `#/queues?${new URLSearchParams({vhost, [member]: name})}`}, text));
+        if (!items || pages > 1) return combine ? "" : listLink("Show queues");
+        const queues = items.filter(q => q.vhost === vhost && hasPolicy(q, member, name));
         if (!queues.length) return h("span", {className: "quiet"}, "in effect on none");
         const named = queues.slice(0, NAMED_MAX).map(q => h("div", {}, queueLink(vhost, q.name)));
         return [named, queues.length > NAMED_MAX && listLink(`All ${counted(queues.length, "queue")}`)];
@@ -81,7 +85,7 @@ async function section(type, vhosts, context, [vhost, name]) {
             {title: "Pattern", name: true, cell: policy => policy.pattern},
             {title: "Apply to", cell: policy => policy["apply-to"]},
             {title: "Definition", name: true, cell: policy => Object.entries(policy.definition ?? {}).map(([key, value]) => h("div", {}, `${key}: ${plain(value)}`))},
-            {title: "Priority", number: true, cell: policy => plain(policy.priority)},
+            {title: "Priority", number: true, cell: policy => `${plain(policy.priority)}${policy.combine ? ", combining" : ""}`},
             matches,
             {title: "", cell: policy => mayChange(policy.vhost) && rowButtons(kind, policy, context)},
         ].filter(Boolean)),

@@ -269,10 +269,13 @@ export async function queue([vhost, name], context) {
             Features: features(q),
             Arguments: plain(q.arguments),
             Policy: q.policy,
+            "Combining policies": q.combined_policies?.join(", "),
             "Operator policy": q.operator_policy,
-            "Effective policy definition": Object.keys(q.effective_policy_definition ?? {}).length
-                ? plain(q.effective_policy_definition)
-                : undefined,
+            "Settings in force":
+                Object.keys(q.effective_settings ?? {}).length > 0 &&
+                Object.entries(q.effective_settings).map(([key, {value, source, name}]) =>
+                    h("div", {}, `${key}: ${plain(value)} `, h("span", {className: "quiet"}, `(${[source.replace("_", " "), name].join(" ").trim()})`)),
+                ),
             "Exclusive owner": q.owner_pid_details?.name,
             "Consumer capacity":
                 typeof q.consumer_capacity === "number" ? `${Math.round(q.consumer_capacity * 100)} %` : undefined,

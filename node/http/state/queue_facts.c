@@ -55,10 +55,11 @@ static void learn_policies(struct queue_facts *q, const struct topology *t, cons
 {
     struct policy_match match;
     policy_of_queue(t, record, &match);
-    if (match.policy || match.operator_policy) q->definition = policy_in_force(record, &match);
+    if (match.policy || match.operator_policy || match.is_combined) q->definition = policy_in_force(record, &match);
     if (q->definition && record->is_log) omit_lifted_limits(q->definition, t, record);
     q->policy = name_of(match.policy);
     q->operator_policy = name_of(match.operator_policy);
+    q->combined_policies = policy_combined_names(&match);
 }
 
 struct queue_ages queue_ages_now(struct shard *s, uint32_t group, uint64_t queue)
@@ -250,6 +251,7 @@ void queue_list_close(struct queue_list *l)
         json_decref(l->items[i].offset_gaps);
         json_decref(l->items[i].unreadable);
         json_decref(l->items[i].definition);
+        json_decref(l->items[i].combined_policies);
     }
     mem_free(l->items);
     buf_close(&l->texts);

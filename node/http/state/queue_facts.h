@@ -30,6 +30,7 @@ struct queue_facts {
     unsigned priority_count;
     uint64_t owner;                                     /* exclusive: whose connection */
     char *policy, *operator_policy;                     /* names, owned; NULL: none fits */
+    json_t *combined_policies;                          /* names, owned; NULL: none */
     char *creator;                                      /* the declaring user, owned; NULL: unknown */
     json_t *exclusive_tag, *single_active_tag;          /* of such a consumer, owned; NULL: there is none */
     int64_t delivery_limit;                             /* QUEUE_NO_LIMIT: none, or not known here */

@@ -1,7 +1,11 @@
-/* The operator of one vhost: creates its topology, changes policies, pauses, purges and deletes, one request at a time.
+/* The operator of one vhost: creates its topology, changes policies and arguments, pauses, purges and deletes, one request at a time.
  *
  * It knows what it wants and repairs whatever may differ. A request that got no reply may still take effect later, so
- * an event in the history ends only with a repair that began after the cluster had settled. */
+ * an event in the history ends only with a repair that began after the cluster had settled.
+ *
+ * For the model, a change of a queue's arguments is a policy with the same effect. Clients go on declaring the arguments of the
+ * plan, so the operator returns to those after each change. */
+#include "router/members.h"
 #include "router/registry.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/model.h"
@@ -15,6 +19,7 @@ enum request {
     SET_VHOST,
     DELETE_VHOST,
     SET_POLICY,
+    SET_ARGUMENTS,
     PAUSE,
     RESUME,
     DECLARE,
@@ -34,6 +39,8 @@ struct repair {
 struct queue_state {
     struct repair existence, policy_repair, pause_repair;
     struct event *policy;
+    bool is_by_arguments;       /* The arguments carry `policy`, and not a policy. */
+    bool may_differ, has_differed; /* The arguments may not be those of the plan now, or were not at some time. */
     uint64_t used_ms, renew_ms; /* its x-expires lease runs from `used_ms` or later */
 };
 
@@ -93,8 +100,21 @@ static bool repaired(struct vhost_operator *o, struct repair *r)
     return !r->needed;
 }
 
+static void want_policy(struct vhost_operator *o, unsigned queue, struct settings policy, bool doubtful)
+{
+    struct queue_state *q = &o->queues[queue];
+    q->policy = history_begin(&o->s->history, EVENT_POLICY, queue);
+    q->policy->policy = policy;
+    q->is_by_arguments = false;
+    need_repair(o, &q->policy_repair, 0, doubtful);
+}
+
 static void queue_may_be_missing(struct vhost_operator *o, unsigned queue, uint64_t from_ms, uint64_t delay_ms)
 {
+    if (o->queues[queue].is_by_arguments) { /* Unlike a policy, they go with the queue. */
+        want_policy(o, queue, settings_none(), true);
+        o->queues[queue].policy->from_ms = from_ms;
+    }
     history_begin(&o->s->history, EVENT_QUEUE_MISSING, queue)->from_ms = from_ms;
     need_repair(o, &o->queues[queue].existence, delay_ms, true);
 }
@@ -109,14 +129,6 @@ void operator_queue_may_be_gone(struct vhost_operator *o, unsigned queue, uint64
 {
     history_begin(&o->s->history, EVENT_DELETE, queue)->from_ms = from_ms;
     queue_may_be_missing(o, queue, from_ms, 0);
-}
-
-static void want_policy(struct vhost_operator *o, unsigned queue, struct settings policy, bool doubtful)
-{
-    struct queue_state *q = &o->queues[queue];
-    q->policy = history_begin(&o->s->history, EVENT_POLICY, queue);
-    q->policy->policy = policy;
-    need_repair(o, &q->policy_repair, 0, doubtful);
 }
 
 static void everything_may_be_missing(struct vhost_operator *o, uint64_t delay_ms)
@@ -156,8 +168,13 @@ static void on_success(struct vhost_operator *o)
     if (o->request == SET_VHOST) repaired(o, &o->vhost_repair);
     if (o->request == DELETE_VHOST) o->event->completed = true;
     if (o->request == DECLARE) on_declared(o);
-    if (o->request == SET_POLICY && repaired(o, &q->policy_repair))
+    bool is_in_force = (o->request == SET_POLICY || o->request == SET_ARGUMENTS) && repaired(o, &q->policy_repair);
+    if (is_in_force && o->request == SET_ARGUMENTS && !q->is_by_arguments) {
+        q->may_differ = false;
+        need_repair(o, &q->policy_repair, 0, false); /* The policy is next. */
+    } else if (is_in_force) {
         history_end_all(&o->s->history, EVENT_POLICY, o->subject, NEVER, q->policy);
+    }
     if (o->request == RESUME && repaired(o, &q->pause_repair))
         history_end_all(&o->s->history, EVENT_PAUSE, o->subject, NEVER, NULL);
     if (o->request == PURGE) o->event->until_ms = swarm_now_ms(o->s);
@@ -167,7 +184,7 @@ static void renew_doubts(struct vhost_operator *o, bool succeeded)
 {
     struct queue_state *q = &o->queues[o->subject];
     uint64_t now_ms = swarm_now_ms(o->s);
-    if (o->request == SET_POLICY && !succeeded) q->policy_repair.doubt_ms = now_ms;
+    if ((o->request == SET_POLICY || o->request == SET_ARGUMENTS) && !succeeded) q->policy_repair.doubt_ms = now_ms;
     if (o->request == PAUSE) q->pause_repair.doubt_ms = now_ms;
     if (o->request == DELETE_QUEUE) q->existence.doubt_ms = now_ms;
     if (o->request == DELETE_EXCHANGE) o->exchanges[o->subject].doubt_ms = now_ms;
@@ -221,7 +238,7 @@ static void on_changed(void *arg, const struct broker_changed *changed)
     if (ticket->number != o->request_number || o->request == IDLE) return;
     /* A delete that got no reply can still remove the vhost after it has been created again. */
     bool may_lack_vhost = o->request != SET_VHOST && o->vhost_repair.needed;
-    if (changed->reply_code == 400 && !(may_lack_vhost && strstr(changed->text, "does not exist")))
+    if ((changed->reply_code == 400 && !(may_lack_vhost && strstr(changed->text, "does not exist"))) || strstr(changed->text, "invalid arg"))
         world_fail(o->s->w, "a change was refused: %s", changed->text);
     /* There is no policy to delete, or no queue to resume. Only a node that is up to date can be believed. */
     bool nothing_to_do = changed->reply_code == 404 && o->replies_left == 0;
@@ -233,7 +250,7 @@ static void on_changed(void *arg, const struct broker_changed *changed)
 
 static void begin_request(struct vhost_operator *o, enum request request, unsigned subject, struct event *event)
 {
-    static const char *const names[] = {"",       "create vhost", "delete vhost", "set policy",   "pause",
+    static const char *const names[] = {"",       "create vhost", "delete vhost", "set policy",   "set arguments",  "pause",
                                         "resume", "declare",      "purge",        "delete queue", "delete exchange"};
     world_say(o->s->w, "operator of %s: %s %u", plan_vhost_name(o->vhost), names[request], subject);
     o->request = request;
@@ -275,11 +292,36 @@ static void set_vhost(struct vhost_operator *o)
     send_change(o, &c, false);
 }
 
+/* Returns the arguments that have the effect of the plan's arguments together with the policy. */
+static struct settings as_arguments(const struct vhost_operator *o, const struct event *policy)
+{
+    struct settings settings = history_effective(&o->s->history, policy);
+    if (history_has_default_limit(&o->s->history, policy)) settings.delivery_limit = NONE;
+    if (o->s->plan.queues[policy->subject].is_stream) settings.overflow = NONE;
+    return settings;
+}
+
+static void set_arguments(struct vhost_operator *o, unsigned queue)
+{
+    const struct queue_state *q = &o->queues[queue];
+    struct settings settings = q->is_by_arguments ? as_arguments(o, q->policy) : o->s->plan.queues[queue].arguments;
+    struct buf table = {0};
+    wire_put_queue_arguments(&table, &o->s->plan.queues[queue], &settings);
+    struct topology_command c = {.type = TOPOLOGY_QUEUE_ARGUMENTS,
+                                 .vhost = vhost_name(o),
+                                 .name = slice_str(plan_queue_name(queue)),
+                                 .arguments = buf_slice(&table)};
+    begin_request(o, SET_ARGUMENTS, queue, NULL);
+    send_change(o, &c, !q->is_by_arguments);
+    buf_close(&table);
+}
+
 static void set_policy(struct vhost_operator *o, unsigned queue)
 {
+    bool combines = o->request_number % 2 && cluster_level(o->s) >= LEVEL_OF_VERSION_1_3;
     struct buf value = {0};
     struct slice name = slice_str(plan_queue_name(queue)), none = {0};
-    bool is_set = wire_put_policy(&value, queue, &o->queues[queue].policy->policy, o->s->plan.tracing);
+    bool is_set = wire_put_policy(&value, queue, &o->queues[queue].policy->policy, o->s->plan.tracing, combines);
     struct topology_command c =
         is_set ? registry_set_command(REGISTRY_POLICY, vhost_name(o), name, none, buf_slice(&value))
                : registry_clear_command(REGISTRY_POLICY, vhost_name(o), name, none);
@@ -357,7 +399,7 @@ static bool repair(struct vhost_operator *o)
     if (o->vhost_repair.needed && !o->vhost_repair.tried) return false;
     if (o->connection.ready && renew_leases(o)) return true;
     FOR_OWN_QUEUES(q, o) {
-        if (is_due(o, &o->queues[q].policy_repair)) set_policy(o, q);
+        if (is_due(o, &o->queues[q].policy_repair)) (o->queues[q].may_differ ? set_arguments : set_policy)(o, q);
         else if (is_due(o, &o->queues[q].pause_repair)) send_pause(o, q, 0);
         else continue;
         return true;
@@ -375,10 +417,18 @@ static uint64_t draw_absence_ms(struct vhost_operator *o)
 static void change_policy(struct vhost_operator *o, unsigned queue)
 {
     struct settings none = settings_none();
-    bool lifts = memcmp(&o->queues[queue].policy->policy, &none, sizeof none) != 0 && random_percent(o->s->random, 70);
+    struct queue_state *q = &o->queues[queue];
+    bool has_policy = memcmp(&q->policy->policy, &none, sizeof none) != 0;
+    bool is_plain = !has_policy && !q->policy_repair.needed && !q->existence.needed;
+    bool lifts = has_policy && random_percent(o->s->random, 70);
     if (lifts) want_policy(o, queue, none, false);
-    else if (!o->s->plan.only_lifts_policies && random_percent(o->s->random, 40))
-        want_policy(o, queue, plan_draw_policy(&o->s->plan, queue, o->s->random), false);
+    if (lifts || o->s->plan.only_lifts_policies) return;
+    bool by_policy = random_percent(o->s->random, 40);
+    if (!by_policy && (!is_plain || cluster_level(o->s) < LEVEL_OF_VERSION_1_3)) return;
+    want_policy(o, queue, plan_draw_policy(&o->s->plan, queue, o->s->random), false);
+    struct settings arguments = as_arguments(o, q->policy);
+    bool are_valid = arguments.replay_age_ms == NONE && (arguments.dead_letter_key == NONE || arguments.dead_letter_exchange != NONE);
+    if (!by_policy && are_valid) q->is_by_arguments = q->may_differ = q->has_differed = true;
 }
 
 static void pause_queue(struct vhost_operator *o, unsigned queue)
@@ -563,6 +613,8 @@ void operator_change_cluster(struct vhost_operator *o, bool is_fork)
         if (plan_has_exchange(&o->s->plan, x)) need_repair(o, &o->exchanges[x], 0, true);
     FOR_OWN_QUEUES(q, o) {
         struct queue_state *state = &o->queues[q];
+        if (state->is_by_arguments) want_policy(o, q, settings_none(), true);
+        state->may_differ = state->has_differed;
         need_repair(o, &state->existence, 0, true);
         need_repair(o, &state->policy_repair, 0, true);
         need_repair(o, &state->pause_repair, 0, true);

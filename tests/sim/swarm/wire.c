@@ -71,7 +71,7 @@ static void put_settings(struct writer *w, const struct settings *s)
     put_age(w, "x-replay-age", s->replay_age_ms);
 }
 
-bool wire_put_policy(struct buf *out, unsigned queue, const struct settings *policy, enum tracing tracing)
+bool wire_put_policy(struct buf *out, unsigned queue, const struct settings *policy, enum tracing tracing, bool combines)
 {
     struct writer w = {.definition = json_object()};
     put_settings(&w, policy);
@@ -83,6 +83,7 @@ bool wire_put_policy(struct buf *out, unsigned queue, const struct settings *pol
     bool has_keys = json_object_size(w.definition) > 0;
     json_t *value = json_pack("{s:s, s:s, s:i, s:o}", "pattern", plan_queue_name(queue), "apply-to", "queues",
                               "priority", 0, "definition", w.definition);
+    if (combines) json_object_set_new(value, "combine", json_true());
     char text[1024];
     size_t size = json_dumpb(value, text, sizeof text, 0);
     CHECK(size <= sizeof text);
@@ -95,10 +96,10 @@ bool wire_put_policy(struct buf *out, unsigned queue, const struct settings *pol
 
 enum { PRIORITY_STEP = 3 /* The highest priority is then a high one for RabbitMQ 4.2. */ };
 
-static void put_queue_arguments(struct buf *table, const struct queue_plan *q)
+void wire_put_queue_arguments(struct buf *table, const struct queue_plan *q, const struct settings *settings)
 {
     struct writer w = {.arguments = table};
-    put_settings(&w, &q->arguments);
+    put_settings(&w, settings);
     if (q->is_stream) {
         put_text(&w, "x-queue-type", "stream");
         put_number(&w, "x-stream-max-segment-size-bytes", STREAM_SEGMENT_BYTES);
@@ -117,7 +118,7 @@ void wire_put_queue_declare(struct buf *out, uint16_t channel, const struct plan
 {
     struct buf arguments = {0};
     struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
-    put_queue_arguments(&arguments, &plan->queues[queue]);
+    wire_put_queue_arguments(&arguments, &plan->queues[queue], &plan->queues[queue].arguments);
     m.queue_declare = (struct amqp_queue_declare){.queue = slice_str(plan_queue_name(queue)),
                                                   .durable = true,
                                                   .auto_delete = plan->queues[queue].auto_delete,

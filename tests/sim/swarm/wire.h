@@ -16,7 +16,9 @@ void wire_put_expiring(struct buf *out, uint16_t channel, struct slice body, con
 void wire_put_decision(struct buf *out, uint16_t channel, const struct message *half_message);
 
 /* Appends the JSON value of the queue's policy. Returns false, and appends nothing, if the policy sets nothing. */
-bool wire_put_policy(struct buf *out, unsigned queue, const struct settings *policy, enum tracing tracing);
+bool wire_put_policy(struct buf *out, unsigned queue, const struct settings *policy, enum tracing tracing, bool combines);
+/* Appends the arguments of the queue, with `settings` in place of those of its plan. */
+void wire_put_queue_arguments(struct buf *table, const struct queue_plan *q, const struct settings *settings);
 
 struct slice wire_client_properties(struct buf *storage);
 

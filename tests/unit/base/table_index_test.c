@@ -68,11 +68,30 @@ static void large_tables_are_compared_quickly(void **state)
     buf_close(&down);
 }
 
+#define TABLE(bytes) slice_of(bytes, sizeof(bytes) - 1)
+
+static void the_canonical_form_ignores_only_widths_and_order(void **state)
+{
+    (void)state;
+    assert_true(table_means_same(TABLE("\1ab\xff\1bt\2"), TABLE("\1bt\1\1aI\xff\xff\xff\xff")));
+    assert_true(table_means_same(TABLE("\1af\x3f\x80\0\0"), TABLE("\1ad\x3f\xf0\0\0\0\0\0\0")));
+    assert_true(table_means_same(TABLE("\1aA\0\0\0\15F\0\0\0\10\1xb\1\1yb\2"), TABLE("\1aA\0\0\0\16F\0\0\0\11\1yu\0\2\1xB\1")));
+    assert_true(table_means_same(TABLE("\1ax\0\0\0\1z"), TABLE("\1aS\0\0\0\1z")));
+    assert_false(table_means_same(TABLE("\1ab\xff"), TABLE("\1aB\xff")));
+    assert_false(table_means_same(TABLE("\1ab\1"), TABLE("\1at\1")));
+    assert_false(table_means_same(TABLE("\1ab\1"), TABLE("\1af\x3f\x80\0\0")));
+    assert_false(table_means_same(TABLE("\1aA\0\0\0\4b\1b\2"), TABLE("\1aA\0\0\0\4b\2b\1")));
+    /* Inside an array, bytes and a text match different headers. */
+    assert_false(table_means_same(TABLE("\1aA\0\0\0\6x\0\0\0\1z"), TABLE("\1aA\0\0\0\6S\0\0\0\1z")));
+    assert_false(table_means_same(TABLE("\1aV"), TABLE("")));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(answers_are_those_of_the_table),
         cmocka_unit_test(large_tables_are_compared_quickly),
+        cmocka_unit_test(the_canonical_form_ignores_only_widths_and_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

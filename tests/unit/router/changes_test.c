@@ -133,6 +133,10 @@ static uint64_t plainly_forwarding_groups(const struct topology *t, const struct
     const struct registry_item *policy;
     const struct queue_record *queue;
     uint64_t groups = 0;
+    if (c->type == TOPOLOGY_QUEUE_ARGUMENTS) { /* Since version 1.3, a queue's own group counts when its arguments change. */
+        queue = topology_queue(t, c->vhost, c->name);
+        return (uint64_t)(!queue->is_log && custody_overlooks_forwarding(t, queue->group)) << queue->group;
+    }
     for (uint64_t cursor = 0; (policy = registry_next(t, REGISTRY_POLICY, &cursor));)
         if (slice_equal(policy->vhost, c->vhost))
             forwards |= has_text(policy->value, "\"dead-letter-exchange\"") || (knows_key && has_text(policy->value, queue_key));

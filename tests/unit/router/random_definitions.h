@@ -82,7 +82,9 @@ static inline struct slice random_policy(struct definitions *d, bool of_operator
         "\"federation-upstream\":\"up\""};
     struct random *r = &d->random;
     const char *definition = of_operator || random_percent(r, 30) ? PICK(r, limits) : PICK(r, others);
-    buf_printf(&d->value, "{\"apply-to\":\"%s\",\"definition\":{%s},\"pattern\":\"", PICK(r, targets), definition);
+    bool combines = !of_operator && topology_level(d->topology) >= LEVEL_OF_VERSION_1_3 && random_percent(r, 25);
+    buf_printf(&d->value, "{\"apply-to\":\"%s\",%s\"definition\":{%s},\"pattern\":\"", PICK(r, targets),
+               combines ? "\"combine\":true," : "", definition);
     put_random_pattern(r, &d->value);
     buf_printf(&d->value, "\",\"priority\":%d}", (int)random_below(r, 3));
     return buf_slice(&d->value);
@@ -138,6 +140,11 @@ static inline struct topology_command random_queue_command(struct definitions *d
         c.type = TOPOLOGY_PAUSE;
         c.node = (uint8_t)random_below(r, PAUSE_BOTH + 1);
         c.epoch = ~c.node & PAUSE_BOTH;
+    } else if (choice == 2 && topology_level(d->topology) >= LEVEL_OF_VERSION_1_3) {
+        c.type = TOPOLOGY_QUEUE_ARGUMENTS;
+        if (queue->is_log) put_text(&d->value, "x-queue-type", "stream");
+        put_integer(&d->value, "x-max-length-bytes", (int64_t)random_below(r, 3));
+        c.arguments = buf_slice(&d->value);
     } else {
         c.type = TOPOLOGY_QUEUE_DELETE;
     }
