@@ -15,6 +15,7 @@ enum { MIB_SHIFT = 20, DAY_S = 86400, CERTIFICATE_WARNING_DAYS = 14 };
 
 struct resources {
     struct round *round;
+    const char *disk_remedy; /* NULL for the usual one, which is to consume. A standby has no consumers. */
     uint8_t alarms;
     const char *effect; /* of an alarm */
 };
@@ -29,7 +30,8 @@ static void read_resources(struct shard *s, void *arg)
     struct resources *resources = arg;
     uint8_t waits_for = admission_blocking_node(shard_broker(s));
     if (waits_for && !(shard_alarms(s, waits_for) & ALARM_DISK))
-        round_report(resources->round, (struct condition){FINDING_NO_SPACE, .name = slice_str(member_name(s, waits_for))},
+        round_report(resources->round,
+                     (struct condition){FINDING_NO_SPACE, .name = slice_str(member_name(s, waits_for)), .remedy = resources->disk_remedy},
                      "A message did not fit on the disk of %s, so its publisher waits.", member_name(s, waits_for));
     if (shard_id(s)) return;
     resources->alarms = shard_broker(s)->alarms.reports[shard_settings(s)->node];
@@ -48,8 +50,8 @@ static void report_disk_alarm(struct round *r, const struct resources *resources
         c.remedy = "Find and remove the other data on that machine, add disk space, or correct disk_free_limit.";
         c.command = "df -h %a";
         c.argument = slice_str(folder);
-    } else if (site_refusal(r->http)) { /* A standby has no consumers. */
-        c.remedy = "Add space to that disk.";
+    } else if (resources->disk_remedy) {
+        c.remedy = resources->disk_remedy;
         c.command = "";
     }
     round_report(r, c, "%s has a disk alarm: %" PRIu64 " MiB are free in %s, and the limit is %" PRIu64 " MiB. %s %s", r->node,
@@ -61,7 +63,7 @@ static void report_disk_alarm(struct round *r, const struct resources *resources
 static void check_resources(struct round *r)
 {
     struct node *node = r->http->params.node;
-    struct resources resources = {r};
+    struct resources resources = {r, site_refusal(r->http) ? "Add space to that disk." : NULL};
     each_shard(r->http, read_resources, &resources);
     if (resources.alarms & ALARM_DISK) report_disk_alarm(r, &resources);
     if (resources.alarms & ALARM_MEMORY)
