@@ -164,7 +164,8 @@ static enum rule_result end_change(struct api_client *c, void *arg, const struct
         change->kind == CHANGE_DECLARE_QUEUE || (change->kind == CHANGE_CREATE_SUPER_STREAM && change->step % 2);
     bool deletes_queue =
         change->kind == CHANGE_DELETE_QUEUE || (change->kind == CHANGE_DELETE_SUPER_STREAM && change->has_more_steps);
-    bool names_queue = change->kind == CHANGE_DECLARE_QUEUE || change->kind == CHANGE_DELETE_QUEUE || change->kind == CHANGE_QUEUE_ARGUMENTS;
+    bool names_queue =
+        change->kind == CHANGE_DECLARE_QUEUE || change->kind == CHANGE_DELETE_QUEUE || change->kind == CHANGE_QUEUE_ARGUMENTS;
     struct slice name = names_queue ? change->queue.name : (struct slice){0};
     if (declare_read_reply(&c->principal, name, deletes_queue, reply, refusal) != RULE_DONE) return RULE_REFUSED;
     c->stats.queues_declared += declares_queue;

@@ -238,7 +238,8 @@ static void on_changed(void *arg, const struct broker_changed *changed)
     if (ticket->number != o->request_number || o->request == IDLE) return;
     /* A delete that got no reply can still remove the vhost after it has been created again. */
     bool may_lack_vhost = o->request != SET_VHOST && o->vhost_repair.needed;
-    if ((changed->reply_code == 400 && !(may_lack_vhost && strstr(changed->text, "does not exist"))) || strstr(changed->text, "invalid arg"))
+    if ((changed->reply_code == 400 && !(may_lack_vhost && strstr(changed->text, "does not exist"))) ||
+        strstr(changed->text, "invalid arg"))
         world_fail(o->s->w, "a change was refused: %s", changed->text);
     /* There is no policy to delete, or no queue to resume. Only a node that is up to date can be believed. */
     bool nothing_to_do = changed->reply_code == 404 && o->replies_left == 0;
