@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 API_VERSION = "1.0"
 ABOUT = ("RabbitMQ's management API, and the routes that Warren adds. The extension x-user-tags lists the user tags that allow an "
          "operation, besides administrator. Some operations also require permissions on the vhost or the object. The fields of "
-         "bodies are described in text, not as schemas.")
+         "bodies are described in text, not as schemas. Some routes offer a dry run, with /api/dry-run/ in the place of /api/.")
 RABBITMQ_API = "https://www.rabbitmq.com/docs/http-api-reference"
 STRING = {"type": "string"}
 JSON = {"application/json": {"schema": {"type": "object"}}}

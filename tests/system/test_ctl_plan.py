@@ -44,6 +44,7 @@ def test_plan_and_apply(node, tmp_path):
 
     with contextlib.closing(kit.connect(node)) as connection:
         kit.publish(connection, "orders", kit.numbered(30))
+    assert "25 messages discarded" in warrenctl(node, "set_queue_arguments", "orders", '{"x-max-length": 5}', "--dry-run")
     old = as_json(node, "plan", file)["digest"]
     write(file, queues=[queue("retry", x_message_ttl=9_000_000), queue("orders")],
           policies=[{"vhost": "/", "name": "short", "pattern": "^orders$", "definition": {"max-length": 10}}])
@@ -76,6 +77,7 @@ def test_drift_and_prune(node, tmp_path):
     api.post("/definitions", {"queues": [queue("b", "shop")], "bindings": [binding("a", "#"), binding("a", "#", "shop")]}, 204)
     said = warrenctl(node, "plan", file)
     assert "? user 'intruder' with tags [\"administrator\"]" in said and "with key '#' in vhost 'shop'" in said, said
+    assert "Drift" in warrenctl(node, "plan", file, "--drift", expect=CHANGES)
     assert "only limit --prune" in warrenctl(node, "apply", file, "--prune-vhost", "shop", expect=USAGE)
     assert "unknown kind" in warrenctl(node, "apply", file, "--prune", "--prune-kind", "queue", expect=USAGE)
     done = as_json(node, "apply", file, "--prune", "--prune-vhost", "shop", "--prune-kind", "bindings")
@@ -83,7 +85,7 @@ def test_drift_and_prune(node, tmp_path):
     assert "3 to delete" in warrenctl(node, "plan", file, "--prune", expect=CHANGES)
     assert "Not pruned:\n  user 'guest'" in warrenctl(node, "apply", file, "--prune")
     assert [user["name"] for user in api.get("/users")] == ["guest"] and len(api.get("/queues")) == 2
-    warrenctl(node, "plan", file, "--prune")
+    warrenctl(node, "plan", file, "--prune", "--drift")
 
 
 def test_folders(node, tmp_path):

@@ -50,7 +50,7 @@ def test_files_of_each_version(node):
     api = Api(node, "operator", "secret")
     for path in sorted(pathlib.Path(__file__).with_name("definitions").glob("*.json")):
         file = json.loads(path.read_text())
-        apply(api, {"vhosts": []}, prune={}, discard=True)
+        apply(api, {"vhosts": []}, prune={"kinds": ["vhosts"]}, discard=True)
         shown = plan(api, file, prune={})
         assert apply(api, file, prune={}, digest=shown["digest"])["changes"] == shown["changes"] != [], path.name
         for again in (file, api.get("/definitions")):
@@ -115,6 +115,34 @@ def test_drift_and_prune(node):
                                ({"permissions": [{"user": "app", "vhost": "/", **EVERYTHING, "write": "^.*$"}]}, []),
                                ({"permissions": []}, [["vhost"]]), ({"users": [], "permissions": []}, [["login"]])):
             assert [client["loses"] for client in plan(api, {**file, **change}, prune={})["clients"]] == losses
+
+
+def test_prune_spares_other_teams(node):
+    """A vhost that the file does not name stays with its users, unless their kinds are named; a user keeps an omitted password"""
+    api = Api(node)
+    apply(api, {"vhosts": [{"name": "billing"}], "users": [{"name": name, "password": "secret"} for name in ("bill", "app", "stray")],
+                "permissions": [{"user": "bill", "vhost": "billing", **EVERYTHING}], "queues": [queue("invoices", "billing")]})
+    file = {"vhosts": [{"name": "/"}], "users": [{"name": "app", "tags": "management"}], "queues": []}
+    done = apply(api, file, prune={})
+    assert [(change["action"], change["name"]) for change in done["changes"]] == [("change", "app"), ("delete", "stray")]
+    assert names(done["unmanaged"]) == [("users", "bill"), ("vhosts", "billing")]
+    assert Api(node, "app", "secret").get("/whoami")["name"] == "app"
+    assert plan(api, file, prune={})["changes"] == []
+    apply(api, file, prune={"kinds": ["vhosts", "users"]})
+    assert plan(api, file)["unmanaged"] == [] and api.get("/queues") == []
+
+
+def test_prune_of_a_queue_that_delayed_messages_wait_for(node):
+    """The plan announces the messages that may wait in an exchange, and apply can then delete their queue"""
+    api = Api(node)
+    apply(api, {"queues": [queue("due")], "bindings": [binding("later", "due")],
+                "exchanges": [{"vhost": "/", "name": "later", "type": "x-delayed-message", "arguments": {"x-delayed-type": "fanout"}}]})
+    api.post("/exchanges/%2F/later/publish",
+             {"routing_key": "", "payload": "m", "payload_encoding": "string", "properties": {"headers": {"x-delay": 10 ** 7}}})
+    file = {"vhosts": [{"name": "/"}], "queues": []}
+    assert [(each["queue"], each["count"]) for each in apply(api, file, 409, prune={})["messages"]] == [("due", None)]
+    apply(api, file, prune={}, discard=True)
+    assert api.get("/queues") == []
 
 
 def test_messages_go_only_as_announced(node):

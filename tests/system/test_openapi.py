@@ -54,6 +54,8 @@ def test_routes_are_the_brokers(node):
 def test_no_route_is_missing():
     """Every API path that is compiled into warrend is a documented path, or the beginning of one"""
     compiled = {path.decode() for path in re.findall(rb"\0(/api/[\w/{}-]+)(?=\0)", pathlib.Path(kit.binary()).read_bytes())}
-    documented = [re.sub(r"\{\w+\}", "{}", path) for path in json.loads(DOCUMENT.read_text())["paths"]]
+    document = json.loads(DOCUMENT.read_text())
+    prefixes = re.findall(r"/api/[\w-]+/", document["info"]["description"])
+    documented = [re.sub(r"\{\w+\}", "{}", path) for path in document["paths"]] + prefixes
     assert len(compiled) > 100, "the route table was not found in the binary"
     assert not {path for path in compiled if not any(other.startswith(path) for other in documented)}

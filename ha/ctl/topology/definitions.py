@@ -142,7 +142,7 @@ def consequences(call, document):
     """For the dry run of one change: what would follow for messages and queues. Returns None unless the user may plan."""
     call.api.is_dry_run = False     # A plan changes nothing.
     try:
-        plan = plan_import(call.api, document)
+        plan = call.api.post(PLAN, {"definitions": document})
     except Refused as refused:
         if refused.status != 401:
             raise

@@ -78,15 +78,19 @@ def _no_changes(plan: Json) -> str:
     return f"No changes. The cluster has all that the definitions say{', and more' if plan.get('unmanaged') else ''}."
 
 
-@command("plan", USAGE, "Shows what apply would create, change and delete, and what would follow for messages and clients",
-         definitions.SECTION, OWN, words=(1, 1), switches=SWITCHES, check=_check, default_timeout=definitions.IMPORT_TIMEOUT,
-         details=DETAILS,
+@command("plan", f"{USAGE} [--drift]",
+         "Shows what apply would create, change and delete, and what would follow for messages and clients",
+         definitions.SECTION, OWN, words=(1, 1), switches={**SWITCHES, "drift": bool}, check=_check,
+         default_timeout=definitions.IMPORT_TIMEOUT,
+         details=[*DETAILS, ("--drift", "also exit with 2 if the cluster has something that the definitions lack")],
          examples=[("plan topology/", "exit with 0 if nothing would change, with 2 if something would, and with 64 or more after an error"),
-                   ("plan topology/ --prune --formatter json", "detect drift, including what somebody has added by hand")])
+                   ("plan topology/ --drift --formatter json", "detect drift, including what somebody has added by hand")])
 def plan_command(call: Call) -> Report:
     plan = _ask(call, definitions.PLAN)
     if _is_refused(plan):
         return _report(plan, "These definitions cannot be applied. Nothing was changed.", DATA)
+    if not plan["changes"] and plan["unmanaged"] and call.option("drift"):
+        return _report(plan, "Drift: the cluster has more than the definitions say.", CHANGES)
     if not plan["changes"]:
         return _report(plan, _no_changes(plan), OK)
     needs = " It discards messages, so apply needs --discard-messages." if _discards(plan) else ""

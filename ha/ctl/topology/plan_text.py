@@ -81,7 +81,7 @@ LISTS = {"messages": _List("Messages that leave their queues:", _messages),
          "clients": _List("Connected clients that lose a permission:", _client, True),
          "kept": _List("These differ from the file. An import leaves them as they are; use warrenctl apply:", _with_reason),
          "spared": _List("Not pruned:", _with_reason, True),
-         "unmanaged": _List("In the cluster, but not in the definitions (apply --prune deletes them):", _unmanaged, True),
+         "unmanaged": _List("In the cluster, but not in the definitions. These stay:", _unmanaged, True),
          "left_out": _List("Not supported by Warren:", _with_reason),
          "refused": _List("Refused:", _with_reason),
          "failed": _List("Failed:", _with_reason)}

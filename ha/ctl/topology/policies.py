@@ -4,7 +4,7 @@ import re
 
 from ..access.access import list_in_vhost, no_such_vhost
 from ..cli.call import Call
-from ..cli.formatters import Rows
+from ..cli.formatters import Report, Rows
 from ..cli.outcome import Failure
 from ..client.api import path_of
 from ..commands import CTL, DIAGNOSTICS, OWN, command
@@ -126,12 +126,18 @@ def list_queue_settings(call: Call) -> Rows:
          banner=lambda call: f"Changing the arguments of queue '{call.words[0]}' in vhost '{call.vhost}' ...",
          details=[("<arguments>", "a JSON object; null removes an argument, and those that it does not name stay")],
          examples=[("set_queue_arguments retry '{\"x-message-ttl\":9000}'", "give new messages a TTL of 9 seconds")])
-def set_queue_arguments(call: Call) -> None:
+def set_queue_arguments(call: Call) -> Report | None:
     name, changes = call.words[0], decoded(call.words[1])
     if not isinstance(changes, dict):
         raise Failure("Validation failed\n\nthe arguments must be a JSON object\n")
-    arguments = {key: value for key, value in {**queue_of(call, name)["arguments"], **changes}.items() if value is not None}
+    queue = queue_of(call, name)
+    arguments = {key: value for key, value in {**queue["arguments"], **changes}.items() if value is not None}
     call.api.put(path_of("queues", call.vhost, name, "arguments"), {"arguments": arguments})
+    if not call.option("dry-run"):
+        return None
+    entry = {member: queue[member] for member in ("vhost", "name", "durable", "auto_delete")}
+    effects: Report | None = definitions.consequences(call, {"queues": [{**entry, "arguments": arguments}]})
+    return effects
 
 
 @command("remove_classic_queue_mirroring_from_policies", "",

@@ -162,14 +162,22 @@ static void list_losses(struct plan *p, uint64_t id, const json_t *all_counts)
     }
 }
 
-/* No count says how many messages wait in one delayed-message exchange. */
+/* No count says how many messages wait in one delayed-message exchange, or for which of its queues. */
 static void list_delaying_exchanges(struct plan *p)
 {
     const struct topology *old = rehearsal_before(p->rehearsal), *new = rehearsal_after(p->rehearsal);
     const struct exchange *x;
-    for (uint64_t cursor = 0; p->deletion_count && (x = topology_next_exchange(old, &cursor));)
-        if (slice_is(x->type, "x-delayed-message") && !topology_exchange(new, x->vhost, x->name))
+    for (uint64_t cursor = 0; p->deletion_count && (x = topology_next_exchange(old, &cursor));) {
+        if (!slice_is(x->type, "x-delayed-message")) continue;
+        if (!topology_exchange(new, x->vhost, x->name))
             add_loss(p, &(struct definition){DEFINITION_EXCHANGE, x->vhost, x->name}, DELETION, json_null(), true, true);
+        struct binding b, from = {.vhost = x->vhost, .source = x->name};
+        for (uint64_t at = 0; vhost_next_binding(old, &from, &at, &b);) {
+            struct definition queue = {DEFINITION_QUEUE, b.vhost, b.destination};
+            if (!b.to_exchange && !topology_queue(new, b.vhost, b.destination) && !definition_map_get(p->discarding, &queue))
+                add_loss(p, &queue, DELETION, json_null(), true, true);
+        }
+    }
 }
 
 /* --- Policies --- */

@@ -133,13 +133,15 @@ static const char *hashing_of(struct slice version)
     return old ? "rabbit_password_hashing_md5" : NULL;
 }
 
-/* A new hash has a new salt, so a password that the user has already would look like a change in every plan. */
-static void keep_hash_of_same_password(struct import *i, struct slice name, json_t *user)
+/* A new hash has a new salt, so a password that the user has already would look like a change in every plan. A file in git
+ * may also say nothing of the password. Only RabbitMQ's import then removes it. */
+static void keep_unchanged_password(struct import *i, struct slice name, json_t *user)
 {
     struct slice password = json_text(user, "password");
-    json_t *stored = password.size ? stored_value(i, (struct item_name){.kind = REGISTRY_USER, .name = name}) : NULL;
-    if (json_object_get(stored, SCRAM_MEMBER) &&
-        auth_hash_fits(json_text(stored, "password_hash"), json_text(stored, "hashing_algorithm"), password)) {
+    json_t *stored = stored_value(i, (struct item_name){.kind = REGISTRY_USER, .name = name});
+    bool is_omitted = stored && !i->plan->keeps_existing && !json_object_get(user, "password") && !json_object_get(user, "password_hash");
+    if (is_omitted || (password.size && json_object_get(stored, SCRAM_MEMBER) &&
+                       auth_hash_fits(json_text(stored, "password_hash"), json_text(stored, "hashing_algorithm"), password))) {
         json_object_set(user, "password_hash", json_object_get(stored, "password_hash"));
         json_object_set(user, "hashing_algorithm", json_object_get(stored, "hashing_algorithm"));
     }
@@ -159,7 +161,7 @@ static void import_user(struct import *i, const json_t *entry)
         json_decref(o);
         return;
     }
-    keep_hash_of_same_password(i, name, o);
+    keep_unchanged_password(i, name, o);
     set(i, "user", (struct item_name){.kind = REGISTRY_USER, .name = name}, user_value(i->request->http, name, o));
     json_object_foreach(json_object_get(o, "limits"), limit, value) set(
         i, "limit of user", (struct item_name){REGISTRY_USER_LIMIT, {0}, name, slice_str(limit)}, json_incref(value));
@@ -362,7 +364,7 @@ static void report_difference(struct import *i, const char *what, struct slice n
 {
     struct refusal why;
     if (i->plan->keeps_existing) {
-        rule_refuse(&why, REFUSED_PRECONDITION, "it exists, and keeps its other value of '%s'; see warrenctl plan", field);
+        snprintf(why.text, sizeof why.text, "it exists, and keeps its other value of '%s'; see warrenctl plan", field);
         remark(i, "kept", what, name, why.text);
     } else {
         rule_refuse(&why, REFUSED_PRECONDITION, "'%s' cannot change; delete the %s first, or use a new name", field, what);

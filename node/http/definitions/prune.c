@@ -89,6 +89,18 @@ static bool is_own_login(const struct plan *p, const struct definition *d)
     return is_of_user && p->request->caller.user && slice_is(d->name, p->request->caller.user);
 }
 
+/* Returns true if the deletion of a vhost or a user would affect a vhost that the file does not name, such as another team's. */
+static bool reaches_other_vhost(const struct plan *p, const struct definition *d)
+{
+    const struct topology *before = rehearsal_before(p->rehearsal);
+    struct definition vhost;
+    for (uint64_t cursor = 0; d->kind == REGISTRY_USER && inventory_next(before, REGISTRY_VHOST, &cursor, &vhost);)
+        if (registry_find(before, REGISTRY_PERMISSION, vhost.name, d->name, (struct slice){0}) &&
+            !rehearsal_mention_of(p->rehearsal, &vhost))
+            return true;
+    return d->kind == REGISTRY_VHOST;
+}
+
 /* Returns true if the definition is to be deleted. Otherwise it sets `spared` if the reason is worth showing. */
 static bool is_pruned(const struct plan *p, const struct definition *d, const char **spared)
 {
@@ -102,6 +114,8 @@ static bool is_pruned(const struct plan *p, const struct definition *d, const ch
     if (mention == MENTION_NEEDED) *spared = "another entry of the file needs it";
     else if (is_own_login(p, d)) *spared = "it belongs to your own login";
     else if (examined.reply_code) *spared = "it is protected from deletion";
+    else if (!json_object_get(p->prune, "kinds") && reaches_other_vhost(p, d))
+        *spared = "that would affect a vhost that the definitions do not name; to delete it, name its kind with --prune-kind";
     return !*spared;
 }
 
