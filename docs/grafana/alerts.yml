@@ -199,6 +199,7 @@ groups:
           summary: '{{ $labels.instance }} has {{ $value }} half messages whose transactions stay open'
           description: 'Run warrenctl list_half_messages, and make sure that their status check queues exist and have consumers. See docs/use/half-messages.md#status-checks'
       # A worker that prefetches the backlog and hangs only moves the age from the first metric to the second.
+      # Dead-letter queues count too. To exempt them, scrape /metrics/per-object and add their names to the pattern.
       - alert: WarrenMessagesOld
         expr: >-
           warren_queue_oldest_ready_age_seconds{queue!~"(amq[.]dlq[.]|mqtt-subscription-).*"} > 3600

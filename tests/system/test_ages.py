@@ -64,7 +64,7 @@ def test_queue():
 
 
 def test_streams_and_kafka_groups():
-    """Every node knows the lag of consumers, stored offsets and groups, even of one that has committed nothing"""
+    """Every node knows the lag of consumers, stored offsets and groups; a group without a commit has none"""
     with kafka_cluster(3, settings={"cluster.replicas": 1}) as cluster:
         first = cluster.nodes[0]
         create_topic(cluster.kafka, "orders", 1)
@@ -84,13 +84,13 @@ def test_streams_and_kafka_groups():
             for api in map(Api, cluster.nodes):
                 def lag(group, api=api):
                     return next(one["lag_seconds"] for one in api.get("/kafka/groups") if one["name"] == group)
-                check_older(lambda: lag("stuck"))
+                assert lag("stuck") is None, "it may as well have begun at the end"
                 check_newer(lambda: lag("late"))
                 assert lag("done") == 0
                 check_newer(lambda api=api: api.get("/kafka/groups/%2F/late")["offsets"][0]["lag_seconds"])
                 check_older(lambda api=api: api.get("/queues/%2F/orders-0")["max_lag_seconds"])
                 check_older(lambda api=api: next(one["lag_seconds"] for one in api.get("/consumers") if one["consumer_tag"] == "slow"))
-            check_older(lambda: metric(cluster, 'kafka_group_lag_seconds{vhost="/",consumer_group="stuck"}'))
+            check_newer(lambda: metric(cluster, 'kafka_group_lag_seconds{vhost="/",consumer_group="late"}'))
             check_older(lambda: metric(cluster, "stream_consumer_max_lag_seconds", "/metrics"))
             check_older(lambda: metric(cluster, 'stream_stored_offset_max_lag_seconds{vhost="/",queue="orders-0"}'))
             words = "list_kafka_offsets", "--group", "late", "lag_seconds"

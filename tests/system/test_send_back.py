@@ -77,6 +77,24 @@ def test_selection():
         ctl("move_messages", "a", "b", "--text", "m499", "--rate", 100, says="11 messages were moved")
 
 
+def test_full_origin():
+    """The messages that wait for one full queue do not hold up a return to another"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.node(1)) as connection:
+        ctl = Ctl(cluster.node(1).http_port)
+        for queue in "dead", "free":
+            kit.declare(connection, queue)
+        kit.declare(connection, "full", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+        kit.publish(connection, "dead", kit.numbered(3000), headers=died_in("full"))
+        kit.publish(connection, "dead", [b"other"], headers=died_in("free", **{"x-last-death-queue": "free"}))
+        command = start(ctl, "return_messages", "dead", "--all")
+        assert any("Messages are waiting" in line for line in command.stdout), "the note about the full queue"
+        command.terminate()
+        command.communicate()
+        assert ready(connection, "dead") > 500, "the full queue has a bounded backlog"
+        ctl("return_messages", "dead", "--header", "x-last-death-queue=free", says="Returned 1 message.")
+        assert drain(connection, "free", 1) == [b"other"]
+
+
 def audited(api, action):
     return [entry["object"] for entry in api.get("/cluster/audit") if entry["action"] == action]
 

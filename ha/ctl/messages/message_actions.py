@@ -77,7 +77,9 @@ def return_messages(call: Call) -> Report:
     queue = call.words[0]
     message_search.check_exists(call, queue)
     done = message_moves.Transfer(call, queue, {"action": "return", "filter": message_search.filters_of(call)}, "returned").run()
-    summary = f"Returned {plural(done.moved, 'message')}." + (f" {done.waiting} of them wait for their queues." if done.waiting else "")
+    summary = f"Returned {plural(done.moved, 'message')}."
+    if done.waiting:    # The count includes what earlier commands have sent.
+        summary += f" Up to {done.waiting} of them wait for their queues."
     facts = {"returned": done.moved, "waiting": done.waiting, "stayed": dict(+done.reasons)}
     if not done.stayed:
         return Report(summary, {"result": "ok", **facts})

@@ -1,7 +1,6 @@
 /* A shard only copies bytes. The much slower conversion to JSON runs on the calling thread. */
 #include "node/http/api/kafka_survey.h"
 
-#include "base/hash.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/formats/kafka/assignment.h"
 #include "node/http/api/queue_json.h"
@@ -11,12 +10,11 @@
 #include "node/http/state/shards.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/machine/kafka_groups.h"
-#include "router/kafka_topic.h"
 
 enum { ASSIGNED_PARTITIONS_MAX = 100000 /* that are shown of one group */ };
 
 /* Each item of the copy belongs to the last item of a kind before it. */
-enum copied { COPIED_RAFT_GROUP, COPIED_GROUP, COPIED_MEMBER, COPIED_OFFSET, COPIED_UNCOMMITTED };
+enum copied { COPIED_RAFT_GROUP, COPIED_GROUP, COPIED_MEMBER, COPIED_OFFSET };
 
 /* Until kafka_survey_complete(), a group lists its places with a lag: a stream, an offset, and the index of its row or -1. */
 #define PLACES "places"
@@ -55,34 +53,11 @@ static bool reads_topic(const struct survey *v, const struct kafka_group *group,
     return false;
 }
 
-static uint64_t partition_hash(struct slice topic, uint32_t partition)
-{
-    return (hash_slice(topic) + partition) << 1 | 1;
-}
-
-/* A consumer that is stuck on its first record has committed nothing, so only its assignment shows what it owes. */
-static void copy_uncommitted(struct survey *v, const struct kafka_group *group, struct slice vhost, const struct map_u64 *committed)
-{
-    struct kafka_group_member member;
-    size_t assigned = 0;
-    for (struct sorted_cursor at = {0}; kafka_group_next_member(group, &at, &member);) {
-        struct kafka_assignment a = kafka_assignment_open(member.assignment);
-        while (assigned++ < ASSIGNED_PARTITIONS_MAX && kafka_assignment_next(&a)) {
-            if (map_u64_get(committed, partition_hash(a.topic, a.partition))) continue;
-            const struct queue_record *stream = kafka_topic_partition(v->topology, vhost, a.topic, (int32_t)a.partition);
-            if (!stream) continue;
-            buf_put_u8(&v->copy, COPIED_UNCOMMITTED);
-            buf_put_varint(&v->copy, stream->id);
-        }
-    }
-}
-
 static void copy_group(void *arg, const struct kafka_group *group, const struct kafka_group_stat *stat)
 {
     struct survey *v = arg;
     struct kafka_group_member member;
     struct kafka_group_offset offset;
-    struct map_u64 committed = {0};
     if (v->name.data && !slice_equal(v->name, stat->summary.name)) return;
     if (v->vhosts && !json_object_getn(v->vhosts, (const char *)stat->vhost.data, stat->vhost.size)) return;
     if (stat->vhost_id != topology_vhost_id(v->topology, stat->vhost)) return;
@@ -105,10 +80,7 @@ static void copy_group(void *arg, const struct kafka_group *group, const struct 
         kafka_group_offset_put(&v->copy, &offset);
         buf_put_counted(&v->copy, stream->name);
         buf_put_varint(&v->stream_ids, stream->id);
-        if (stat->member_count) map_u64_set(&committed, partition_hash(offset.topic, (uint32_t)offset.partition), v);
     }
-    if (slice_is(stat->summary.protocol_type, "consumer")) copy_uncommitted(v, group, stat->vhost, &committed);
-    map_u64_close(&committed);
 }
 
 static void copy_groups(struct shard *s, void *arg)
@@ -161,7 +133,7 @@ static void describe_group(struct survey *v, struct reader *r, const char *node)
     json_put(o, "protocol", json_slice(summary.protocol));
     json_put(o, "generation", json_number(reader_varint(r)));
     json_put(o, "member_count", json_number(reader_varint(r)));
-    json_object_update_new(o, json_pack("{s:s, s:i, s:{}, s:[], s:[]}", "node", node, "lag", 0, "topics", "offsets", PLACES));
+    json_object_update_new(o, json_pack("{s:s, s:i, s:{}, s:[]}", "node", node, "lag", 0, "topics", "offsets"));
     if (v->has_details) json_put(o, "members", json_array());
     json_object_clear(v->owners);
     v->assigned = 0;
@@ -238,6 +210,7 @@ static void describe_offset(struct survey *v, struct reader *r)
         json_put(row, "member_id", owner ? json_incref(owner) : json_null());
     }
     if (row) json_put(row, "lag_seconds", json_real(0));
+    if (!json_object_get(v->group, PLACES)) json_put(v->group, PLACES, json_array());
     if (end == UINT64_MAX || log_lag(use->unreadable, (uint64_t)offset.offset, end))
         add_place(v, offset.stream, (uint64_t)offset.offset, row != NULL);
     if (end == UINT64_MAX) json_put(row, LOG_ID, json_number(offset.stream));
@@ -270,9 +243,6 @@ json_t *kafka_survey_here(struct http *h, const json_t *task)
         case COPIED_OFFSET:
             describe_offset(&v, &r);
             break;
-        case COPIED_UNCOMMITTED:
-            add_place(&v, reader_varint(&r), 0, false);
-            break;
         }
     }
     log_uses_close(&v.streams);
@@ -290,7 +260,8 @@ static uint64_t number_at(const json_t *place, size_t index)
     return (uint64_t)json_integer_value(json_array_get(place, index));
 }
 
-/* A group is as far behind as its slowest partition. A leader of an older release lists no places. */
+/* A group is as far behind as its slowest partition. Without a commit it lists no places, because only its clients know
+ * whether they began at the first record or at the end. Nor does a leader of an older release. */
 static void put_lag_seconds(json_t *group, const json_t *lags)
 {
     const json_t *places = json_object_get(group, PLACES);

@@ -46,7 +46,13 @@ static uint64_t count_own_waiting(const struct host *h, const struct mover *move
     return waiting < source->dead_letters_pending ? waiting : source->dead_letters_pending;
 }
 
-/* Returns false while its content is being read, or while it may have expired. A move would restart its TTL. */
+static bool is_behind(const struct host *h, uint64_t target)
+{
+    return queue_machine_backlog_to(h->queues, target, false, MOVE_PENDING_MAX) >= MOVE_PENDING_MAX;
+}
+
+/* Returns false while its content is being read, while its chosen target is behind, or while it may have expired. A move
+ * would restart its TTL. */
 static bool judge(struct host *h, struct mover *mover, const struct waiting_message *w, bool *wanted, uint64_t *target)
 {
     *wanted = true;
@@ -61,6 +67,7 @@ static bool judge(struct host *h, struct mover *mover, const struct waiting_mess
     *wanted = !mover->wants || mover->wants(mover->arg, part_slice(content));
     if (!*wanted || mover->target) return true;
     if (mover->choose_target && !mover->choose_target(mover->arg, h->broker, part_slice(content), target)) return false;
+    if (*target && mover->waiting >= MOVE_PENDING_MAX && is_behind(h, *target)) return false;
     *wanted = mover->choose_target ? *target != 0 : has_destination(h, mover, part_slice(content));
     mover->without_destination += !*wanted;
     return true;
@@ -148,7 +155,7 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     if (!broker_announce_forwarding(b, mover->group, &mover->announce_ms)) return MOVER_WAITS;
     if (!mover->target && !name_parking_queue(b->params.topology, mover)) return MOVER_STRANGE;
     mover->waiting = count_waiting(h, mover, &stat);
-    if (mover->waiting >= MOVE_PENDING_MAX) return MOVER_WAITS;
+    if (mover->waiting >= MOVE_PENDING_MAX && !mover->choose_target) return MOVER_WAITS;
     uint64_t next = mover->place;
     size_t count = queue_machine_waiting(h->queues, mover->queue, &next, messages, MOVE_PLACES_MAX), looked = 0;
     if (!count && next != MOVE_PLACE_END) return MOVER_WAITS; /* A damaged index: another replica takes over. */

@@ -8,10 +8,10 @@
 
 struct queue_machine;
 
-#define AGE_UNKNOWN UINT64_MAX /* The message was stored before feature level 16. */
+#define AGE_UNKNOWN UINT64_MAX /* The group has yet to reach feature level 16. */
 
 /* An age counts from the message's arrival in the queue, and is 0 if there is no such message. It is never too low, and
- * at most 1 / AGE_PRECISION too high. */
+ * at most 1 / AGE_PRECISION too high. Only a message that an older release has stored counts from the upgrade. */
 enum { AGE_PRECISION = 32 };
 struct queue_ages {
     uint64_t ready_ms;   /* of the oldest ready message */

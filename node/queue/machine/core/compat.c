@@ -28,6 +28,7 @@ void machine_upgrade(struct queue_machine *m, enum machine_version version)
         if (m->version == MACHINE_VERSION_1_1 && m->clock.after_outage) outage_mark(m);
         if (m->version == MACHINE_VERSION_1_3) mqtt_lift_former_expiry(m);
         if (m->version == MACHINE_VERSION_1_3) kafka_groups_lift_former_retention(m);
+        if (m->version == MACHINE_VERSION_1_3) queues_begin_ages(m);
     }
 }
 

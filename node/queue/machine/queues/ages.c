@@ -110,21 +110,29 @@ static void on_head_read(void *arg)
     mem_free(r);
 }
 
+/* It borrows the content and leaves a page out. The result is zeroed if the page's index is damaged. */
+static struct stored content_in(const struct page *p, unsigned offset, struct store *store)
+{
+    struct location locations[PAGE_SLOTS];
+    struct slot_view view;
+    if (!p->paged_out) return page_view(p, &view)[offset - p->base].content;
+    return page_read_locations(p, store, locations) ? (struct stored){.where = locations[offset]} : (struct stored){0};
+}
+
 /* Each head is read only once. */
 static uint64_t timestamp_of_head(const struct queue_machine *m, const struct queue *q, unsigned level, bool is_ready)
 {
     struct level_head *head = find_head(q->levels[level], is_ready);
     const struct page *p = head ? level_page(q->levels[level], head->number) : NULL;
-    if (!p || p->paged_out) return 0;
+    if (!p) return 0;
     if (head->stamped == head->number + 1) return head->timestamp;
-    struct slot_view view;
-    const struct stored *stored = &page_view(p, &view)[head->number % PAGE_SLOTS - p->base].content;
-    struct part content = stored->blob ? stored_part(stored) : store_cached(m->store, stored->where);
+    struct stored stored = content_in(p, head->number % PAGE_SLOTS, m->store);
+    struct part content = stored.where.segment && !stored.blob ? store_cached(m->store, stored.where) : stored_part(&stored);
     head->stamped = head->number + 1;
     head->timestamp = timestamp_in(content);
-    if (content.blob) return head->timestamp;
+    if (content.blob || !stored.where.segment) return head->timestamp;
     struct head_read *r = mem_alloc(sizeof *r);
-    *r = (struct head_read){{stored->where}, m, q->id, head->stamped, level, is_ready};
+    *r = (struct head_read){{stored.where}, m, q->id, head->stamped, level, is_ready};
     store_read_uncached(m->store, &r->read, 1, on_head_read, r);
     return 0;
 }
@@ -162,6 +170,25 @@ void ages_decode_queue(struct queue *q, struct reader *r, int64_t shift_ms)
     for (unsigned i = 0; i < q->level_count && !r->failed; i++) {
         struct level *l = q->levels[i];
         if (l && l->ready + l->taken) timeline_decode(&l->timeline, r, l->next, shift_ms);
+    }
+}
+
+static void cover_older_messages(struct timeline *t, uint64_t now_ms)
+{
+    if (t->count) t->marks[0].number = 0;
+    else timeline_add(t, (struct time_mark){0, now_ms}, 0);
+}
+
+void queues_begin_ages(struct queue_machine *m)
+{
+    for (size_t at = 0; at < m->queue_count; at++) {
+        struct queue *q = m->order[at];
+        owners_charge_queue(m, q);
+        if (has_segments(q) && queue_stream_segments(q)->next) cover_older_messages(&q->stream_timeline, ages_now_ms(m));
+        for (unsigned i = 0; i < q->level_count; i++) {
+            struct level *l = q->levels[i];
+            if (l && l->ready + l->taken) cover_older_messages(&l->timeline, ages_now_ms(m));
+        }
     }
 }
 

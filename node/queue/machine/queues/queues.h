@@ -145,6 +145,8 @@ bool queues_check_progress(struct queue_machine *m, struct err *err);
 void queues_revive_expired(struct queue_machine *m);
 /* Notes which messages exist now, because they keep the deduplication keys with which links may have sent them. */
 void queues_mark_upgrade(struct queue_machine *m);
+/* Lets the messages whose arrival is unknown age from the upgrade on, or one of them would hide its queue from every alert. */
+void queues_begin_ages(struct queue_machine *m);
 
 /* Notes which messages are older than the pending downtime, or forgets that if the clock is trusted again. */
 void queues_mark_outage(struct queue_machine *m);

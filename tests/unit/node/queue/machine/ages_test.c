@@ -47,20 +47,21 @@ static void an_age_survives_deliveries_requeues_and_restarts(void **state)
     assert_int_equal(ages_of(b).highest_delivery_count, 0);
 }
 
-static void messages_of_an_older_release_have_no_age(void **state)
+static void messages_of_an_older_release_age_from_the_upgrade(void **state)
 {
     struct bench *b = *state;
     declare(b, 1);
     publish(b, 1, "old");
     restart(b);
+    assert_ages(b, AGE_UNKNOWN, 0);
     machine_upgrade(b->queues, MACHINE_VERSION_1_3);
+    pass(b, 30);
     publish(b, 1, "new");
     pass(b, 70);
     restart(b);
-    assert_ages(b, AGE_UNKNOWN, 0);
+    assert_ages(b, 100, 0);
     get(b, 1, 1);
-    assert_ages(b, 70, AGE_UNKNOWN);
-    assert_int_equal(stat_of(b, 1).counts.first_deliveries, 0);
+    assert_ages(b, 70, 100);
 }
 
 static void a_backlog_that_is_paged_out_keeps_its_ages(void **state)
@@ -125,6 +126,40 @@ static void the_head_timestamp_lasts_until_the_ack(void **state)
     assert_int_equal(queue_machine_head_timestamp(b->queues, 2), 0);
 }
 
+static void a_head_that_is_paged_out_has_its_timestamp(void **state)
+{
+    enum { MESSAGES = 20000 };
+    struct bench *b = *state;
+    b->unchecked = true;
+    declare(b, 1);
+    for (unsigned i = 0; i < MESSAGES; i++) publish_stamped(b, i ? 12 : 11);
+    restart(b);
+    queue_machine_head_timestamp(b->queues, 1);
+    bench_run_reads(b);
+    assert_int_equal(queue_machine_head_timestamp(b->queues, 1), 11);
+}
+
+/* Each byte of an encoding gets each value. Whatever is accepted must bear lookups and further marks. */
+static void a_damaged_timeline_is_refused_or_harmless(void **state)
+{
+    enum { END = 300 };
+    const uint8_t valid[] = {3, 1, 9, 0x81, 1, 0x90, 3, 7, 1};
+    uint8_t bytes[sizeof valid];
+    (void)state;
+    for (unsigned change = 0; change < sizeof valid << 8; change++) {
+        struct timeline t = {0};
+        memcpy(bytes, valid, sizeof valid);
+        bytes[change >> 8] = (uint8_t)change;
+        struct reader r = reader_of(slice_of(bytes, sizeof bytes));
+        timeline_decode(&t, &r, END, 0);
+        for (uint64_t number = END; !r.failed && number < END + 10; number++) {
+            timeline_add(&t, (struct time_mark){number, number}, 0);
+            assert_int_equal(timeline_age_ms(&t, number, number + 1), 1);
+        }
+        timeline_clear(&t);
+    }
+}
+
 /* The second timeline belongs to a group whose elapsed time is younger than the messages. */
 static void a_day_of_arrivals_needs_few_marks_and_can_move(void **state)
 {
@@ -158,10 +193,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         BENCH_TEST(an_age_survives_deliveries_requeues_and_restarts),
-        BENCH_TEST(messages_of_an_older_release_have_no_age),
+        BENCH_TEST(messages_of_an_older_release_age_from_the_upgrade),
         BENCH_TEST(a_backlog_that_is_paged_out_keeps_its_ages),
         BENCH_TEST(a_consumer_has_the_time_of_its_last_settlement),
         BENCH_TEST(the_head_timestamp_lasts_until_the_ack),
+        BENCH_TEST(a_head_that_is_paged_out_has_its_timestamp),
+        cmocka_unit_test(a_damaged_timeline_is_refused_or_harmless),
         cmocka_unit_test(a_day_of_arrivals_needs_few_marks_and_can_move),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
