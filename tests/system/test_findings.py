@@ -17,7 +17,7 @@ from disk_kit import FILES, SMALL_BUDGET, SMALL_SEGMENTS, checkpoint, damage, oc
 from http_api import Api
 from link_kit import set_shovel
 from ports import free_base_port
-from queue_kit import fill, messages, reject
+from queue_kit import fill, messages, reject, wait_for_depth
 from resource_kit import set_quota, set_watermark
 from standby_kit import fail_over, pair, two_sites
 
@@ -66,7 +66,7 @@ def test_applications(cluster):
     node, other = cluster.nodes[:2]
     api, strange = Api(node), "-it's $(a)\tqueue"
     assert api.get("/findings")["findings"] == []
-    with kit.connected(node) as client, contextlib.closing(kit.connect(other)) as worker:
+    with kit.connected(node) as client, contextlib.closing(kit.connect(other, name="billing-7")) as worker:
         routine = {"retry": {"x-message-ttl": 600_000, "x-dead-letter-exchange": ""}, "ring": {"x-max-length": 1},
                    "log": {"x-queue-type": "stream"}, "polled": {}}
         for queue, arguments in {**routine, "forgotten": {}, "batch": {}, "held": {}, "poisoned": {}, strange: {}}.items():
@@ -75,22 +75,34 @@ def test_applications(cluster):
         for queue in ("batch", "held", "poisoned", "source"):
             kit.publish(client, queue, kit.numbered(3))
         worker.call(1, "basic.consume", queue="held", consumer_tag="hung")
+        fill(node, "job", [b"long"])
+        worker.call(1, "basic.consume", queue="job")
+        fill(node, "refusing", [b"only"], arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+        kit.declare(client, "dropping", arguments={"x-max-length": 1})
+        worker.call(1, "basic.consume", queue="dropping", consumer_tag="gone", no_ack=True)
+        kit.publish(client, "dropping", [b"consumed"])
+        wait_for_depth(node, "dropping", 0)
+        worker.call(1, "basic.cancel", consumer_tag="gone")
 
         def grow():
-            for queue in (*routine, "forgotten"):
+            for queue in (*routine, "forgotten", "dropping"):
                 kit.publish(client, queue, [b"more"])
             kit.get(client, "polled")
-            return [one for one in listed(other, "?patience=3") if one["kind"] == "no_consumers"]
+            found = {one["object"]["name"]: one for one in listed(other, "?patience=3") if one["kind"] == "no_consumers"}
+            return found.keys() >= {"forgotten", "refusing", "dropping"} and found
         growing = kit.wait_for("the growing queue", grow, interval=0.25)
-        assert [one["object"] for one in growing] == [{"type": "queue", "name": "forgotten", "vhost": "/"}]
+        assert len(growing) == 3 and growing["forgotten"]["object"] == {"type": "queue", "name": "forgotten", "vhost": "/"}
+        assert "refuses publishes" in growing["refusing"]["cause"] and "drops its oldest" in growing["dropping"]["cause"]
         assert listed(node) == [], "nothing has lasted for a minute"
-        assert "has no consumers" in growing[0]["cause"] and "forgotten" in run_command(node, growing[0])
-        api.delete("/queues/%2F/forgotten/contents")
+        assert "has no consumers" in growing["forgotten"]["cause"] and "forgotten" in run_command(node, growing["forgotten"])
+        for queue in growing:
+            api.delete(f"/queues/%2F/{queue}/contents")
         wait_for_end(node, "no_consumers")
 
         hung = wait_for_kind(node, "hung_consumer", "?patience=5", "held")
         [connection] = [one["name"] for one in api.get("/connections") if one["node"] != api.get("/overview")["node"]]
-        assert connection in hung["cause"]
+        assert connection in hung["cause"] and "'billing-7'" in hung["cause"] and hung["patience_ms"] == 60_000
+        assert wait_for_kind(node, "hung_consumer", "?patience=5", "job")["patience_ms"] == 900_000, "one job, and nothing waits for it"
         run_command(node, hung)
         wait_for_end(node, "hung_consumer")
 
@@ -103,6 +115,7 @@ def test_applications(cluster):
 
         reject(client, "source")
         parked = wait_for_kind(other, "parked_messages", subject="amq.dlq.source")
+        assert "of the queue 'source'" in parked["cause"]
         kit.wait_for("the metric", lambda: any(b'warren_findings{kind="parked_messages",severity="warning"} 1' in one.get("/metrics")[1]
                                                for one in cluster.nodes))
         client.call(1, "queue.bind", queue="batch", exchange="amq.direct", routing_key="source")
@@ -138,7 +151,7 @@ def test_applications(cluster):
 
 
 def test_nodes():
-    """A drained node may restart unnoticed. Alarms, a silent node and a lost majority are found, and end"""
+    """A node may restart unnoticed, drained or not. Alarms, a silent node and a lost majority are found, and end"""
     with kit.cluster(settings={"cluster.node_timeout_ms": "2000"}) as cluster:
         node, second, third = cluster.nodes
         warrenctl(third, "drain")
@@ -151,6 +164,12 @@ def test_nodes():
         assert listed(node) == listed(third) == []
         warrenctl(third, "revive")
         wait_for_end(node, "maintenance")
+
+        kit.terminate(third)
+        assert "stopped in order" in wait_for_kind(node, "node_down", "?patience=0")["cause"]
+        assert listed(node) == []
+        kit.start(cluster, third)
+        kit.wait_for("an empty list", lambda: not listed(node, "?patience=0"), interval=0.25)
 
         set_watermark(second, 1)
         kit.wait_for("the lost margin", lambda: "lost its margin" in wait_for_kind(node, "memory_alarm")["cause"])
@@ -176,7 +195,8 @@ def test_links_and_certificates(tmp_path):
                 "ssl_options.certfile": str(certificate), "ssl_options.keyfile": str(key)}
     with kit.cluster(nodes=1, settings=settings) as cluster:
         node, api = cluster.nodes[0], Api(cluster.nodes[0])
-        assert "expires on" in wait_for_kind(node, "certificate_expires")["cause"]
+        expiring = wait_for_kind(node, "certificate_expires")
+        assert "expires on" in expiring["cause"] and expiring["command"] == f"warrenctl -n {node.name} certificates"
         uri = f"amqp://guest:wrong-secret@{node.host}:{node.amqp_port}"
         set_shovel(api, "out", src_queue="q", dest_uri=uri)
         api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": uri}})

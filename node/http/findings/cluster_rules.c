@@ -1,8 +1,11 @@
 /* The rules about members, majorities and leaders. Every node applies them to its own view. */
+#include <stdio.h>
+
 #include "node/http/api/degraded.h"
 #include "node/http/findings/findings.h"
 #include "node/http/findings/round.h"
 #include "node/http/state/shards.h"
+#include "node/queue/port/alarms.h"
 #include "node/runtime/shard/redundancy.h"
 #include "router/custody.h"
 #include "router/json.h"
@@ -12,7 +15,7 @@
 struct cluster_view {
     struct round *round;
     bool has_majority;
-    bool has_lost_node;    /* A member is unreachable, although nobody has drained it. */
+    bool has_lost_node;    /* A member is unreachable, although nobody has drained or stopped it. */
     bool has_drained_node; /* A drained member is unreachable. */
     uint64_t leaderless_groups;
 };
@@ -47,14 +50,20 @@ static void check_member(struct cluster_view *v, struct shard *s, uint8_t node, 
     const char *name = member_name(s, node);
     bool is_down = node != shard_settings(s)->node && !shard_peer_connected(s, node);
     bool has_just_started = r->now_ms < shard_settings(s)->node_timeout_ms; /* It may not have connected yet. */
+    const char *why = NULL;
+    char refusal[ERR_TEXT_SIZE] = "";
+    if (shard_refused_by(s, &why) == node) snprintf(refusal, sizeof refusal, " It refuses the connection: %s.", why);
     if (member->state == MEMBER_DRAINING) {
         v->has_drained_node |= is_down;
         round_report(r, (struct condition){FINDING_MAINTENANCE, .name = slice_str(name), .argument = slice_str("revive")},
                      "%s is drained for maintenance%s, so it takes no clients and leads no queues.", name, is_down ? " and is down" : "");
+    } else if (is_down && shard_broker(s)->alarms.reports[node] & ALARM_STOPPING) {
+        round_report(r, (struct condition){FINDING_NODE_DOWN, .name = slice_str(name)},
+                     "%s was stopped in order, and has not rejoined. The cluster has less margin for another failure.%s", name, refusal);
     } else if (is_down) {
         v->has_lost_node |= !has_just_started;
         round_report(r, (struct condition){FINDING_NODE_DOWN, .name = slice_str(name), .is_certain = !has_just_started},
-                     "%s is down, or %s cannot reach it. The cluster has less margin for another failure.", name, r->node);
+                     "%s is down, or %s cannot reach it. The cluster has less margin for another failure.%s", name, r->node, refusal);
     }
     if (member->level && member->level < highest_level)
         round_report(r, (struct condition){FINDING_UPGRADE_UNFINISHED, .name = slice_str(name)},

@@ -3,6 +3,7 @@
 
 #include "base/u64.h"
 #include "node/formats/json/json_amqp.h"
+#include "node/http/api/families.h"
 #include "node/http/findings/findings.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/peers.h"
@@ -33,6 +34,16 @@ static void merge(json_t *merged, json_t *finding)
         json_object_set(merged, key, finding);
     free(key);
     json_decref(identity);
+}
+
+/* Adds the name that a client has given its connection, which only the connection's node knows. */
+static void name_client(struct request *r, json_t *finding)
+{
+    json_t *connection = r->silent_nodes ? NULL : connection_find(r, json_text(finding, "connection"));
+    struct slice name = json_text(connection, "user_provided_name"), cause = json_text(finding, "cause");
+    if (name.size)
+        json_put(finding, "cause", json_sprintf("%.*s The client calls this connection '%.*s'.", SLICE_ARG(cause), SLICE_ARG(name)));
+    json_decref(connection);
 }
 
 static unsigned rank_of(const json_t *finding)
@@ -66,6 +77,7 @@ void api_findings_list(struct request *r, struct answer *a)
     for (unsigned rank = 0; rank <= FINDING_KINDS; rank++) {
         for (size_t i = 0; (finding = json_array_get(by_rank[rank], i)); i++) {
             bool is_due = number_of(finding, "duration_ms") >= u64_min(patience_ms, number_of(finding, "patience_ms"));
+            if (is_due) name_client(r, finding);
             json_array_append(is_due ? findings : pending, finding);
         }
         json_decref(by_rank[rank]);

@@ -102,7 +102,7 @@ static void check_certificate(void *arg, const char *protocol, const char *addre
     if (left_s >= (int64_t)CERTIFICATE_WARNING_DAYS * DAY_S) return;
     char date[32];
     strftime(date, sizeof date, "%Y-%m-%d %H:%M UTC", gmtime_r(&(time_t){not_after}, &(struct tm){0}));
-    round_report(r, (struct condition){FINDING_CERTIFICATE_EXPIRES, .name = slice_str(address)},
+    round_report(r, (struct condition){FINDING_CERTIFICATE_EXPIRES, .name = slice_str(address), .argument = slice_str(r->node)},
                  "The certificate of %s (%s) on %s %s on %s.", address, protocol, r->node, left_s < 0 ? "expired" : "expires", date);
 }
 

@@ -16,7 +16,7 @@ enum { REDELIVERIES_MAX = 20 }; /* of one message; RabbitMQ's default delivery l
 /* A backlog from which nobody takes messages. */
 struct backlog {
     uint64_t since_ms, grown_ms;
-    uint64_t ready, delivered;
+    uint64_t ready, delivered, enqueued;
 };
 
 struct walk {
@@ -35,29 +35,38 @@ static const struct queue_record *watched_queue(struct shard *s, uint64_t id)
     return q && !q->is_log && !access_find_mqtt_client(q->name, &(struct slice){0}) ? q : NULL;
 }
 
-/* Returns true for a queue in which messages wait for their TTL, and that has had no consumer: a delay or retry queue. */
-static bool is_delay_queue(const struct queue_machine *m, const struct queue_stat *stat)
+/* Returns whether another message of the average size would exceed a length limit. The queue must have ready messages. */
+static bool is_full(const struct queue_settings *settings, const struct queue_stat *stat)
 {
-    return queue_machine_settings(m, stat->id)->has_dead_letter_exchange && queue_machine_has_expiring(m, stat->id) &&
-           stat->counts.delivered == stat->counts.got;
+    uint64_t bytes = stat->ready_bytes + stat->ready_bytes / stat->ready;
+    return (settings->max_length >= 0 && stat->ready >= (uint64_t)settings->max_length) ||
+           (settings->max_length_bytes >= 0 && bytes > (uint64_t)settings->max_length_bytes);
 }
 
-/* The duration is how long the backlog has kept growing, so a queue that was filled at once is no finding. */
+/* The duration is how long the backlog has kept growing, so a queue that was filled at once is no finding. A full queue
+ * counts as growing while it drops messages for new ones, or would refuse them. */
 static void check_backlog(const struct walk *w, const struct queue_stat *stat, struct condition c)
 {
     struct round *r = w->round;
+    const struct queue_settings *settings = queue_machine_settings(w->machine, stat->id);
+    bool is_at_limit = is_full(settings, stat), refuses = is_at_limit && settings->overflow != OVERFLOW_DROP_HEAD;
     struct backlog *b = map_u64_remove(&r->before.backlogs, stat->id);
     if (!b) *(b = mem_alloc(sizeof *b)) = (struct backlog){.ready = UINT64_MAX};
     if (stat->ready < b->ready || stat->counts.delivered != b->delivered) b->since_ms = b->grown_ms = r->now_ms;
-    else if (stat->ready > b->ready) b->grown_ms = r->now_ms;
+    else if (stat->ready > b->ready || refuses || (is_at_limit && stat->counts.enqueued != b->enqueued)) b->grown_ms = r->now_ms;
     b->ready = stat->ready;
     b->delivered = stat->counts.delivered;
+    b->enqueued = stat->counts.enqueued;
     mem_free(map_u64_set(&r->after.backlogs, stat->id, b)); /* A queue that is moving can be seen twice. */
     c.duration_ms = b->grown_ms - b->since_ms;
-    if (!c.duration_ms || is_delay_queue(w->machine, stat)) return;
+    /* A retry queue, or one that keeps only the latest messages, is meant to have no consumers, unless it has had one. */
+    bool empties_itself = (settings->has_dead_letter_exchange && queue_machine_has_expiring(w->machine, stat->id)) ||
+                          (is_at_limit && !refuses);
+    if (!c.duration_ms || (empties_itself && stat->counts.delivered == stat->counts.got)) return;
     c.kind = stat->consumers ? FINDING_CONSUMERS_NOT_READING : FINDING_NO_CONSUMERS;
-    round_report(r, c, "The queue has grown to %" PRIu64 " ready messages, and %s.", stat->ready,
-                 stat->consumers ? "its consumers take none" : "it has no consumers");
+    round_report(r, c, "The queue has grown to %" PRIu64 " ready messages, and %s.%s", stat->ready,
+                 stat->consumers ? "its consumers take none" : "it has no consumers",
+                 refuses ? " It is full, and refuses publishes." : is_at_limit ? " It is full, and drops its oldest messages." : "");
 }
 
 static void check_queue(const struct walk *w, const struct queue_record *q, const struct queue_stat *stat)
@@ -73,8 +82,14 @@ static void check_queue(const struct walk *w, const struct queue_record *q, cons
                      "Dead letters wait, because their target is full or unavailable: %" PRIu64 ".", stat->dead_letters_pending);
     if (!messages) return;
     if (parking_is_queue(q->name)) {
-        round_report(r, (struct condition){FINDING_PARKED_MESSAGES, q->vhost, q->name},
-                     "Messages are parked here, because they could not go on: %" PRIu64 ".", messages);
+        struct parking_source source = parking_source_of(q->name);
+        struct condition c = {FINDING_PARKED_MESSAGES, q->vhost, q->name};
+        if (source.kind == PARKING_OF_QUEUE)
+            round_report(r, c, "Messages of the queue '%.*s' are parked here: %" PRIu64 ". Usually its dead-letter exchange is missing or "
+                         "has no matching binding, or they have failed too often.", SLICE_ARG(source.name), messages);
+        else
+            round_report(r, c, "Messages are parked here: %" PRIu64 ". Usually they are delayed or half messages that matched no queue, or "
+                         "whose transaction was abandoned.", messages);
         return;
     }
     uint64_t returns = queue_machine_ages(w->machine, stat->id, w->machine_ms).highest_delivery_count;
@@ -95,9 +110,11 @@ static void check_holder(const struct walk *w, struct shard *s, const struct hol
     if (!q || !settings || settings->consumer_timeout_ms >= 0 || active_ms + FINDINGS_INTERVAL_MS > w->machine_ms) return;
     if (!connection.size || !memmem(connection.data, connection.size, " -> ", 4)) return;
     uint64_t idle_ms = w->machine_ms - active_ms;
-    round_report(w->round, (struct condition){FINDING_HUNG_CONSUMER, q->vhost, q->name, connection, .duration_ms = idle_ms},
-                 "The consumer on connection '%.*s' (user %.*s) has acknowledged nothing for %" PRIu64 " s. Messages that it holds: %"
-                 PRIu64 ".", SLICE_ARG(connection), SLICE_ARG(h->client.user), idle_ms / 1000, h->messages);
+    struct queue_stat stat;
+    bool is_one_job = h->messages == 1 && queue_machine_stat(w->machine, h->queue, &stat) && !stat.ready;
+    struct condition c = {FINDING_HUNG_CONSUMER, q->vhost, q->name, connection, .is_harmless = is_one_job, .duration_ms = idle_ms};
+    round_report(w->round, c, "The consumer on connection '%.*s' (user %.*s) has acknowledged nothing for %" PRIu64 " s. Messages that it "
+                 "holds: %" PRIu64 ".", SLICE_ARG(connection), SLICE_ARG(h->client.user), idle_ms / 1000, h->messages);
 }
 
 static void check_group(const struct walk *w, struct shard *s)

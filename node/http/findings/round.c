@@ -59,7 +59,7 @@ void round_report(struct round *r, struct condition c, const char *format, ...)
 {
     const struct finding_description *kind = &finding_kinds[c.kind];
     uint64_t duration_ms = c.duration_ms ? c.duration_ms : remembered_duration_ms(r, &c);
-    uint64_t patience_ms = c.is_certain ? PATIENCE_NONE : kind->patience_ms;
+    uint64_t patience_ms = c.is_certain ? PATIENCE_NONE : c.is_harmless ? PATIENCE_PLANNED_MS : kind->patience_ms;
     if (++(duration_ms < patience_ms ? r->pending_counts : r->counts)[c.kind] > FINDINGS_LISTED_MAX) return;
 
     char cause[CAUSE_MAX];
@@ -69,9 +69,10 @@ void round_report(struct round *r, struct condition c, const char *format, ...)
     va_end(arguments);
     json_t *object = json_pack("{s:s, s:o, s:o*}", "type", c.object ? c.object : kind->object, "name", json_slice(c.name), "vhost",
                                c.vhost.size ? json_slice(c.vhost) : NULL);
-    json_array_append_new(r->findings, json_pack("{s:s, s:s, s:o, s:o, s:s, s:o*, s:s, s:o, s:o, s:o}", "kind", kind->name,
+    json_array_append_new(r->findings, json_pack("{s:s, s:s, s:o, s:o, s:s, s:o*, s:s, s:o, s:o, s:o, s:o*}", "kind", kind->name,
         "severity", finding_severity_name(c.kind), "object", object, "cause", json_slice(slice_str(cause)),
         "remedy", c.remedy ? c.remedy : kind->remedy, "command", command_json(c.command ? c.command : kind->command, &c),
         "manual", c.manual ? c.manual : kind->manual, "node", json_slice(slice_str(r->node)),
-        "duration_ms", json_number(duration_ms), "patience_ms", json_number(patience_ms)));
+        "duration_ms", json_number(duration_ms), "patience_ms", json_number(patience_ms),
+        "connection", c.kind == FINDING_HUNG_CONSUMER ? json_slice(c.argument) : NULL));
 }

@@ -37,6 +37,7 @@ struct condition {
     enum finding_kind kind;
     struct slice vhost, name, argument; /* of the object and the command */
     bool is_certain;                    /* Routine work cannot explain it, so it needs no patience. */
+    bool is_harmless;                   /* Nothing waits for its end, so it gets the patience of planned work. */
     uint64_t duration_ms;               /* if the rule knows it; otherwise it counts from the first round that saw it */
     uint64_t progress;                  /* That count begins again when this number changes. */
     const char *object, *remedy, *command, *manual; /* instead of the kind's; an empty command is none */

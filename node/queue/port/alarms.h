@@ -12,6 +12,9 @@
 
 struct broker_connection;
 
+/* A further bit of a report, which blocks nobody: the node is stopping in order. It stays until the node reports again. */
+enum { ALARM_STOPPING = 32 };
+
 /* Records the bits of enum alarm that a node has reported. They are 0 for a node that is disconnected. */
 void alarms_report(struct broker *b, uint8_t node, uint8_t bits, uint64_t now_ms);
 

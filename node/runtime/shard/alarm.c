@@ -211,7 +211,7 @@ void alarm_node_up(struct shard *s, uint8_t node)
 void alarm_node_down(struct shard *s, uint8_t node)
 {
     if (s->id != 0) return;
-    alarm_set(s, node, 0);
+    alarm_set(s, node, shard_broker(s)->alarms.reports[node & 63] & ALARM_STOPPING);
     s->disk_bounds[node & 63] = 0;
 }
 
@@ -252,12 +252,14 @@ void alarm_look(struct shard *s)
     standby_note_disk_alarm(engine_standby(s->engine), alarms->low_disks & alarms->blocking);
     leaders_note_clients(engine_broker(s->engine), !node_suspended_any(s->node), !alarms->blocking, shard_now_ms(s));
     if (fs_reserve_take_use(node_disk_reserve(s->node))) alarm_hurry_any(node_shard(s->node, 0));
-    if (s->id != 0 || (shard_now_ms(s) < s->alarm_at_ms && !atomic_load_explicit(&s->alarm_hurried, memory_order_relaxed))) return;
+    if (s->id != 0) return;
+    uint8_t own = s->settings->node & 63, before = alarms->reports[own], stopping = node_stopping_any(s->node) ? ALARM_STOPPING : 0;
+    if (stopping & ~before) s->alarm_at_ms = 0;
+    if (shard_now_ms(s) < s->alarm_at_ms && !atomic_load_explicit(&s->alarm_hurried, memory_order_relaxed)) return;
     atomic_store(&s->alarm_hurried, false);
-    uint8_t own = s->settings->node & 63, before = alarms->reports[own];
     uint64_t compacted_bytes = atomic_exchange(&s->compactions.ended_bytes, 0);
     uint8_t now = (uint8_t)(disk_report(s, before) | (alarm_memory_excess(s, before & ALARM_MEMORY) ? ALARM_MEMORY : 0) |
-                            (node_disk_hangs_any(s->node) ? ALARM_STALLED : 0));
+                            (node_disk_hangs_any(s->node) ? ALARM_STALLED : 0) | stopping);
     s->compactions.reserved_bytes -= compacted_bytes;
     bool moved = s->disk_bounds[own] != s->disk_bound_told;
     s->disk_bound_told = s->disk_bounds[own];
