@@ -1,6 +1,7 @@
 """GET /api/findings names each fault with its remedy, is empty on a healthy cluster, and ends a finding with its cause."""
 
 import contextlib
+import json
 import re
 import subprocess
 import time
@@ -12,7 +13,7 @@ import witness_kit
 from auth_kit import add_user, add_vhost
 from certificates import Authority
 from cluster_kit import paused
-from ctl_kit import warrenctl
+from ctl_kit import DATA, ctl_by_name, run_warrenctl, warrenctl
 from disk_kit import FILES, SMALL_BUDGET, SMALL_SEGMENTS, checkpoint, damage, occupy, small_disks
 from http_api import Api
 from link_kit import set_shovel
@@ -150,7 +151,7 @@ def test_applications(cluster):
     api("GET", "/findings?patience=soon", expect=400)
 
 
-def test_nodes():
+def test_nodes(tmp_path):
     """A node may restart unnoticed, drained or not. Alarms, a silent node and a lost majority are found, and end"""
     with kit.cluster(settings={"cluster.node_timeout_ms": "2000"}) as cluster:
         node, second, third = cluster.nodes
@@ -168,6 +169,14 @@ def test_nodes():
         kit.terminate(third)
         assert "stopped in order" in wait_for_kind(node, "node_down", "?patience=0")["cause"]
         assert listed(node) == []
+        authority, config = Authority(tmp_path, days=90), tmp_path / "tls.conf"
+        files = zip(("cacertfile", "certfile", "keyfile"), (authority.file, *authority.issue("node", days=90)))
+        config.write_text((third.dir / "warren.conf").read_text() + "".join(f"\ncluster.ssl.{key} = {file}\n" for key, file in files))
+        third.process.start([cluster.binary, "--config", str(config)])
+        kit.wait_for("the reason", lambda: "cluster.ssl differs" in wait_for_kind(node, "node_down", "?patience=0")["cause"], interval=0.25)
+        alone = json.loads(run_warrenctl("--config", config, "doctor", "--patience", "0", "--formatter", "json", code=DATA))
+        assert len({one["object"]["name"] for one in alone["findings"] if one["kind"] == "node_down"}) == 2
+        kit.terminate(third)
         kit.start(cluster, third)
         kit.wait_for("an empty list", lambda: not listed(node, "?patience=0"), interval=0.25)
 
@@ -197,6 +206,7 @@ def test_links_and_certificates(tmp_path):
         node, api = cluster.nodes[0], Api(cluster.nodes[0])
         expiring = wait_for_kind(node, "certificate_expires")
         assert "expires on" in expiring["cause"] and expiring["command"] == f"warrenctl -n {node.name} certificates"
+        ctl_by_name(node, "certificates")
         uri = f"amqp://guest:wrong-secret@{node.host}:{node.amqp_port}"
         set_shovel(api, "out", src_queue="q", dest_uri=uri)
         api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": uri}})

@@ -43,27 +43,39 @@ bool findings_cutover_is_paused(struct shard *s)
     return is_paused;
 }
 
+static void report_absence(struct cluster_view *v, struct shard *s, uint8_t node, const char *name)
+{
+    struct round *r = v->round;
+    bool was_stopped = shard_broker(s)->alarms.reports[node] & ALARM_STOPPING;
+    bool has_just_started = r->now_ms < shard_settings(s)->node_timeout_ms; /* It may not have connected yet. */
+    struct condition c = {FINDING_NODE_DOWN, .name = slice_str(name), .is_certain = !was_stopped && !has_just_started};
+    const char *why = NULL;
+    v->has_lost_node |= c.is_certain;
+    if (shard_refused_by(s, &why) == node) {
+        c.remedy = "Correct that cause on the node that differs from the others, and restart it.";
+        round_report(r, c, "%s is running, but refuses the connection with %s: %s.", name, r->node, why);
+    } else if (was_stopped) {
+        round_report(r, c, "%s was stopped in order, and has not rejoined. The cluster has less margin for another failure.", name);
+    } else {
+        round_report(r, c, "%s is down, or %s cannot reach it. The cluster has less margin for another failure.", name, r->node);
+    }
+}
+
 static void check_member(struct cluster_view *v, struct shard *s, uint8_t node, uint16_t highest_level)
 {
     struct round *r = v->round;
     const struct member *member = topology_member(broker_topology(shard_broker(s)), node);
     const char *name = member_name(s, node);
+    char by_id[sizeof "node 255"];
+    snprintf(by_id, sizeof by_id, "node %u", node);
+    if (!strcmp(name, "unknown")) name = by_id; /* A node that starts without a majority may not know the names. */
     bool is_down = node != shard_settings(s)->node && !shard_peer_connected(s, node);
-    bool has_just_started = r->now_ms < shard_settings(s)->node_timeout_ms; /* It may not have connected yet. */
-    const char *why = NULL;
-    char refusal[ERR_TEXT_SIZE] = "";
-    if (shard_refused_by(s, &why) == node) snprintf(refusal, sizeof refusal, " It refuses the connection: %s.", why);
     if (member->state == MEMBER_DRAINING) {
         v->has_drained_node |= is_down;
         round_report(r, (struct condition){FINDING_MAINTENANCE, .name = slice_str(name), .argument = slice_str("revive")},
                      "%s is drained for maintenance%s, so it takes no clients and leads no queues.", name, is_down ? " and is down" : "");
-    } else if (is_down && shard_broker(s)->alarms.reports[node] & ALARM_STOPPING) {
-        round_report(r, (struct condition){FINDING_NODE_DOWN, .name = slice_str(name)},
-                     "%s was stopped in order, and has not rejoined. The cluster has less margin for another failure.%s", name, refusal);
     } else if (is_down) {
-        v->has_lost_node |= !has_just_started;
-        round_report(r, (struct condition){FINDING_NODE_DOWN, .name = slice_str(name), .is_certain = !has_just_started},
-                     "%s is down, or %s cannot reach it. The cluster has less margin for another failure.%s", name, r->node, refusal);
+        report_absence(v, s, node, name);
     }
     if (member->level && member->level < highest_level)
         round_report(r, (struct condition){FINDING_UPGRADE_UNFINISHED, .name = slice_str(name)},
