@@ -46,6 +46,7 @@ FAMILIES = {
     "queues.parked": "unpark_messages",
     "messages.message_browse": "browse_messages search_messages",
     "messages.message_actions": "delete_messages replace_message return_messages",
+    "messages.message_delayed": "cancel_delayed_message list_delayed_messages send_delayed_message",
     "messages.message_files": "download_message export_messages import_messages",
     "messages.message_trace": "trace",
     "messages.ledger": "message_totals",

@@ -111,6 +111,10 @@ class Connection:
                                     {"exchange": exchange, "routing_key": routing_key, "mandatory": mandatory},
                                     properties, body, self.frame_max)
 
+    def send_encoded(self, frames):
+        """Queues the bytes of whole frames, as send() does."""
+        self._out += frames
+
     def ack(self, channel, delivery_tag, multiple=False):
         self.send(channel, "basic.ack", delivery_tag=delivery_tag, multiple=multiple)
 

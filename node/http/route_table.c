@@ -125,6 +125,7 @@ const struct route_entry route_table[] = {
     {"/api/queues/{}/{}/peek", TAG_MANAGEMENT, GUARD = guard_queue_read, USES_QUEUES(POST), POST = api_messages_search},
     {"/api/queues/{}/{}/messages", TAG_MANAGEMENT, GUARD = guard_queue_read, USES_QUEUES(POST),
      POST = api_messages_act},
+    {"/api/messages/{}/delayed", TAG_MANAGEMENT, USES_QUEUES(POST), POST = api_delayed_act},
     {"/api/messages/{}/search", TAG_MANAGEMENT, USES_QUEUES(POST), POST = api_messages_search},
     {"/api/messages/{}/trace", TAG_MANAGEMENT, USES_QUEUES(POST), POST = api_messages_trace},
     {"/api/bindings", TAG_MANAGEMENT, GET = api_bindings_list},

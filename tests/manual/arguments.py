@@ -14,14 +14,14 @@ PAGE = "docs/reference/arguments.md"
 DESCRIPTIONS = f"{described.FOLDER}/arguments.txt"
 PRINTER = ("tests/manual/setting_tables.c", "router/setting_table.c", "base/check.c")
 UNDOCUMENTED = {
-    "x-half", "x-half-", "x-kafka-", "x-parked-", "x-subscription-",   # prefixes
+    "x-half", "x-half-", "x-kafka-", "x-parked-", "x-schedule-", "x-subscription-",   # prefixes
     "x-amz-content-sha256", "x-amz-date", "x-amz-security-token", "x-amz-server-side-encryption",   # HTTP headers for AWS
     "x-amz-server-side-encryption-aws-kms-key-id", "x-aws-ec2-metadata-token",
     "x-opt-mqtt-client-id", "x-reply-to-topic",     # the protocol pages describe them
     "x-kafka-topic",                                # the row of x-kafka-partitions describes it
     "x-queue-name",     # a header of STOMP frames, which docs/use/stomp.md describes
-    "x-cc", "x-first-death-", "x-last-death-", "x-opt-delivery-time",   # annotations, which the protocol pages describe
-    "x-browse", "x-jms", "x-no-local-id", "x-opt-delivery-delay", "x-opt-jms-msg-type", "x-subscription-selector",
+    "x-cc", "x-first-death-", "x-last-death-",   # annotations, which the protocol pages describe
+    "x-browse", "x-jms", "x-no-local-id", "x-opt-jms-msg-type", "x-subscription-selector",
     "x-jms-dead-letters", "x-opt-jms-dest", "x-subscription-topic",   # the protocol pages describe them
     "x-opt-delivery-", "x-opt-delivery-cron", "x-opt-delivery-period", "x-opt-delivery-repeat",     # refused, as the page on ActiveMQ says
     "x-opt-shovel-name", "x-opt-shovel-type", "x-opt-shovelled-by", "x-opt-shovelled-timestamp",    # set by AMQP 1.0 shovels

@@ -188,6 +188,7 @@ OTHER_COMMANDS = """
     forget_cluster_node grow grow_to_count haproxy-config import_definitions import_messages is_enabled join_cluster leave_cluster
     log_tail_stream maybe_stuck migrate move_messages move_queue observer pause_queue post_upgrade purge_queue rebalance
     reclaim_quorum_memory reconcile_vhosts recover remote_shell remove_classic_queue_mirroring_from_policies rename_cluster_node
+    cancel_delayed_message list_delayed_messages send_delayed_message
     replace_message replay_messages reset reset_kafka_offsets reset_node_auth_attempt_metrics reset_offset reset_stats_db resolve_hostname
     restart_federation_link restart_shovel restart_stream restart_vhost restore resume_listeners resume_queue return_messages revive
     revive_zone rolling rotate_logs runtime_thread_stats schema_info scrub set set_aside set_cluster_name set_disk_free_limit
@@ -218,6 +219,7 @@ TABLE = [
         {"action": "replace", "ids": ["0" * 20 + "-0-0"], "payload": "", "payload_encoding": "string"}),
     Row(MEMBERS, "POST /api/messages/{v}/search", {"count": 1}),    # These two leave out what the user may not read.
     Row(MEMBERS, "POST /api/messages/{v}/trace", {"key": "k"}),
+    Row(MEMBERS, "POST /api/messages/{v}/delayed", {"action": "delete", "id": "0" * 20 + "-0-0"}),  # test_cancellation.py has the rest.
     Row(WRITE, "POST /api/exchanges/{v}/{x}/publish", MESSAGE, ("basic.publish", {"exchange": "{x}"}), ("declare publisher", "{s}"),
         ("SEND", {"destination": "/exchange/{x}/k"})),
     Row(CONFIGURE, "PUT /api/exchanges/{v}/{x}", {"type": "direct", "durable": True},

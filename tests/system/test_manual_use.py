@@ -19,7 +19,8 @@ def test_features() -> None:
              "docs/use/message-groups.md", "docs/use/deduplication.md", "docs/use/half-messages.md", "docs/use/streams.md",
              "docs/use/stream-protocol.md", "docs/use/replay.md", "docs/use/delivery-control.md", "docs/use/parked-messages.md"]
     output = run_pages({page: {} for page in pages}, {pages[0]: start_cluster()})
-    check_output(output, ["orders\tdeliveries\t0", "tasks\ttasks-retention", "order 1 is cancelled", "first: ann 1", "second: bob 1",
+    check_output(output, ["orders\tdeliveries\t0", "tasks\ttasks-retention", "order 2 is paid in time", "order 1 is cancelled",
+                          "first: ann 1", "second: bob 1",
                           "3 messages", "[0, 1, 2, 3, 4, 5]", "[4, 5]", "[2, 5]"])
 
 

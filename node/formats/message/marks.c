@@ -115,7 +115,8 @@ bool amqp_marks_find(struct slice headers, struct amqp_marks *m)
     int64_t sequence = -1;
     m->key.size = m->producer.size = 0;
     m->key_ttl_ms = m->sequence = m->delay_ms = 0;
-    m->no_store = m->half = false;
+    m->no_store = m->half = m->schedule = false;
+    m->schedule_action = 0;
     while (amqp_table_next(&r, &key, &v)) {
         if (key.size < 7 || key.data[0] != 'x' || key.data[1] != '-') continue;
         if (slice_is(key, "x-deduplication-header")) take(&m->key, &v);
@@ -125,8 +126,9 @@ bool amqp_marks_find(struct slice headers, struct amqp_marks *m)
         else if (slice_is(key, "x-delay")) m->delay_ms = delay_of(&v);
         else if (slice_is(key, "x-recent-history-no-store")) m->no_store = v.type == 't' && v.boolean;
         else if (!memcmp(key.data, "x-half-", 7)) m->half = true;
+        else if (split_begins(key, "x-opt-delivery-") || split_begins(key, "x-schedule-")) m->schedule = true;
     }
     if (sequence < 0) m->producer.size = 0;
     else m->sequence = (uint64_t)sequence;
-    return m->key.size || m->producer.size || m->delay_ms || m->no_store || m->half;
+    return m->key.size || m->producer.size || m->delay_ms || m->no_store || m->half || m->schedule;
 }

@@ -6,6 +6,7 @@
  *     x-producer-sequence      ... and an integer from 0 on: each queue drops what is not above the producer's last one
  *     x-delay                  ms, for exchanges of type x-delayed-message; minus that once it is over
  *     x-recent-history-no-store  true: exchanges of type x-recent-history forget it
+ *     x-opt-delivery-..., x-schedule-...  a delay at any exchange, and its key (node/protocols/rules/publish_delay.c)
  *     x-half-...               it waits for its transaction, or says how one ended (half.h)
  *
  * Numbers may be of any type, and text: some clients know nothing else. Pure; any thread; no allocation. Values of other
@@ -31,6 +32,11 @@ struct amqp_marks {
     uint64_t delay_ms; /* 0: none; above AMQP_DELAY_MS_MAX: it is refused, as is text that says no number */
     bool no_store;
     bool half; /* headers that begin with x-half-: node/formats/message/half.h reads them */
+    bool schedule; /* headers that begin with x-opt-delivery- or x-schedule-, which count only when a client publishes */
+    /* The rules for publishing set these. */
+    uint8_t schedule_action; /* enum schedule_action; 0: none, and the next two are not valid */
+    struct amqp_mark schedule_key;
+    uint64_t schedule_serial;
 };
 
 /* `headers`: a table without its length, validated. False: nothing of all this is in it. */

@@ -10,6 +10,7 @@ struct message_filter;
 void api_messages_search(struct request *r, struct answer *a);
 void api_messages_act(struct request *r, struct answer *a);
 void api_messages_trace(struct request *r, struct answer *a);
+void api_delayed_act(struct request *r, struct answer *a);
 
 /* Checks an object that may have only the filter keys of a search. Returns false if it has answered the request. */
 bool search_check_filter(const struct request *r, json_t *object, struct answer *a);

@@ -2,8 +2,10 @@
 #include "node/http/api/get_reply.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/state/caller.h"
+#include "node/http/state/shards.h"
 #include "node/sites/backup/export_found.h"
 #include "replication/sys/clock.h"
+#include "router/members.h"
 
 enum { DEFAULT_COUNT = 20, FILTER_KEYS = 5 /* the first of request_keys */ };
 
@@ -24,6 +26,7 @@ static const struct request_key {
                     {"export", JSON_TRUE},
                     {"count", JSON_INTEGER, 1, INSPECT_RESULTS_MAX},
                     {"offset", JSON_INTEGER, 0, INT64_MAX},
+                    {"due_before_ms", JSON_INTEGER, 1, INT64_MAX},
                     {"truncate", JSON_INTEGER, 0, INSPECT_RESULT_BYTES},
                     {"payload_offset", JSON_INTEGER, 0, UINT32_MAX}};
 
@@ -78,6 +81,8 @@ static bool check_request(const struct request *r, struct answer *a)
     if (!check_keys(r, sizeof request_keys / sizeof *request_keys, r->body, a)) return false;
     if (!slice_is(encoding, "auto") && !slice_is(encoding, "base64"))
         answer_bad(a, "'encoding' must be auto or base64");
+    else if (json_object_get(r->body, "due_before_ms") && cluster_level(r->http) < LEVEL_OF_VERSION_1_3)
+        answer_bad(a, "'due_before_ms' needs version 1.3; upgrade all nodes first");
     else if (!message_states_of(json_object_get(r->body, "states")))
         answer_bad(a, "'states' must list some of ready, unacked, retry, stream, forwarding, arriving, delayed, half, "
                       "replay, unrouted, history, retained and will");
@@ -90,6 +95,7 @@ static unsigned wanted_states(const json_t *request)
 {
     const json_t *names = json_object_get(request, "states");
     unsigned states = message_states_of(names);
+    if (json_object_get(request, "due_before_ms")) return states & 1U << MESSAGE_DELAYED;
     return names || json_object_get(request, "id") ? states : states & ~(1U << MESSAGE_REPLAY);
 }
 

@@ -45,6 +45,7 @@ struct search {
     const json_t *source, *request;
     struct message_filter filter;
     unsigned states;
+    uint64_t due_before_ms; /* 0: any time */
     bool shows_bcc; /* The readers of a queue must not learn who else has received a message. */
     json_t *found;
     uint64_t count_max, bytes, too_large;
@@ -201,6 +202,7 @@ static bool search_batch(struct search *s)
         if (m.position >= s->scan.end) return false;
         s->scan.scanned++;
         if (!(s->states >> m.state & 1) || !message_filter_matches(&s->filter, &content)) continue;
+        if (s->due_before_ms && m.wall_ms >= s->due_before_ms) continue;
         bool needs_route = source_is_exchange(m.state) && s->routed_to;
         if (!needs_route || is_bound_for_queue(s, &content)) add_match(s, &m, &content);
         if (json_array_size(s->found) >= s->count_max || s->bytes >= INSPECT_RESULT_BYTES) return false;
@@ -215,6 +217,7 @@ json_t *search_here(struct http *h, const json_t *task)
     struct search s = {.source = json_object_get(task, "source"),
                        .request = request,
                        .states = message_states_of(json_object_get(request, "states")),
+                       .due_before_ms = json_get_u64(request, "due_before_ms"),
                        .shows_bcc = json_get_u64(task, "shows_bcc"),
                        .count_max = json_get_u64(task, "count"),
                        .routed_to = json_get_u64(task, "routed_to")};

@@ -8,6 +8,14 @@ import {traceView} from "./trace.js";
 import {defaultVhost} from "./vhost.js";
 
 const PROPERTY_KEYS = ["message_id", "correlation_id", "routing_key"];
+const DELAYED_CRITERIA = [["schedule_key", "Delayed, with the key"], ["due", "Delayed, due within (minutes)"]];
+
+function readRequest({by, value}) {
+    if (by === "schedule_key") return {states: ["delayed"], headers: {"x-schedule-key": value.trim()}};
+    if (by !== "due") return readCriterion({by, value});
+    if (!/^\d{1,7}$/.test(value.trim())) throw new Error("Enter a whole number of minutes, for example 60.");
+    return {due_before_ms: Date.now() + Number(value) * 60_000};
+}
 
 /** A trace-key can spell a property with hyphens or capitals. The broker falls back to a header of the same name. */
 function requestsFor(name, key) {
@@ -21,12 +29,12 @@ export async function find(parts, {may}) {
     if (!may.useQueues || !vhosts.length) return [title, unavailable(may.queueRefusal ?? "you have no read permission in any virtual host")];
     const fields = [
         field("Virtual host", choice("vhost", vhosts.map(name => [name, name]), defaultVhost())),
-        field("Search by", choice("by", [["key", "Trace key"], ...CRITERIA])),
+        field("Search by", choice("by", [["key", "Trace key"], ...CRITERIA, ...DELAYED_CRITERIA])),
         field("Value", h("input", {name: "value", required: true, pattern: ".*\\S.*"})),
     ];
     const show = values => {
         const scope = {vhost: values.vhost, route: path("messages", values.vhost, "search"), may};
-        return values.by === "key" ? keyResults(scope, values.value.trim()) : searchResults(scope, [readCriterion(values)]);
+        return values.by === "key" ? keyResults(scope, values.value.trim()) : searchResults(scope, [readRequest(values)]);
     };
     return [title, searchPanel(defaultVhost(), fields, "Find", show)];
 }

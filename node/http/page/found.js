@@ -46,7 +46,8 @@ export async function foundMessages(messages, scope) {
         const move = remove && may.manage(vhost) && may.onSomeName("write", vhost);
         const sendBack = move && originOf(message) !== "" && permits("write", "queue", originOf(message));
         const replace = move && permits("write", "queue", message.queue);
-        return foundMessage(message, scope, {remove, move, sendBack, replace});
+        const delayed = message.state === "delayed" && may.actOnMessages && may.onSomeName("write", vhost);
+        return foundMessage(message, scope, {remove, move, sendBack, replace, delayed});
     });
 }
 
@@ -60,6 +61,7 @@ function foundMessage(message, scope, offers) {
     const state = h("span", {className: "tag"}, message.state === "stream" ? `offset ${plain(message.offset)}` : message.state);
     const preview = message.payload_encoding === "base64" ? bytes(message.payload_bytes) : message.payload.slice(0, PREVIEW_CHARACTERS);
     const labels = [message.queue ?? message.to_exchange, message.holder && `held by ${message.holder.user ?? "a client"}`, message.properties?.message_id];
+    if (message.state === "delayed") labels.push(message.properties?.headers?.["x-schedule-key"], `due ${new Date(message.due_at_ms).toLocaleString()}`);
     const summary = h("summary", {}, state, deathTag(message), " ", labels.filter(Boolean).join(" · "), " ", h("span", {className: "quiet"}, preview));
     const element = h("details", {className: "found"}, summary);
     const fill = () => element.append(actions(message, scope, offers, state), messageView(message, stateFacts(message, scope.vhost)));
@@ -116,13 +118,24 @@ function actions(message, scope, offers, state) {
         ask(`Delete this message permanently from queue ${message.queue}`, scope.vhost, "It will not be dead-lettered. A copy that is kept for replay remains.");
         return act("delete");
     }
+    async function actOnDelayed(action, question, outcome) {
+        ask(question, scope.vhost);
+        const {result} = await call("POST", path("messages", scope.vhost, "delayed"), {action, id: message.id});
+        if (result !== "done") return say("bad", result === "gone" ? "This message is no longer waiting." : "This message cannot be read.");
+        tools.remove();
+        state.textContent = outcome;
+        say("good", `Message ${outcome}.`);
+        scope.onChange?.();
+    }
     put(
         tools,
+        offers.delayed && button("Send now", () => actOnDelayed("send", "Send this delayed message now", "sent")),
         offers.sendBack && button(`Send back to ${origin}`, sendBack),
         offers.move && button("Move", move),
         button("Download body", () => download(message, scope, status)),
         (offers.replace || offers.sendBack) && button("Replace body", () => put(editor, replaceForm(message, scope, offers, act))),
         offers.remove && button("Delete message", remove, true),
+        offers.delayed && button("Delete message", () => actOnDelayed("delete", "Delete this delayed message permanently", "deleted"), true),
     );
     return h("div", {}, tools, editor, status);
 }

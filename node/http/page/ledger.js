@@ -8,6 +8,8 @@ const MEANINGS = {
     dead_lettered : "Dead-lettered to at least one queue",
     forwarded : "Delayed messages, half messages and copies that reached their queues",
     superseded : "Retained messages, wills, and copies for a history or a replay that are no longer kept",
+    cancelled : "Delayed messages that a publisher or an operator cancelled",
+    replaced : "Delayed messages that a later one with the same key replaced",
     rejected : "Rejected by a consumer, with no dead-letter exchange",
     expired : "TTL expired, with no dead-letter exchange",
     length_limit : "Dropped because the queue reached its length limit",

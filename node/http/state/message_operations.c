@@ -20,6 +20,8 @@ enum {
 
 struct publishing {
     const struct content *message;
+    enum schedule_action action; /* on the delayed message `serial`, unless that is 0 */
+    uint64_t serial;
     size_t targets;
     bool returned, stored;
 };
@@ -45,7 +47,7 @@ static enum rule_result start_publish(struct api_client *c, void *arg, struct re
     uint64_t now_ms = shard_now_ms(c->shard);
     const char *alarm = alarm_reason(c->shard);
     if (!alarm) alarm = quota_blocks_vhost(shard_broker(c->shard), buf_slice(&c->principal.vhost));
-    if (alarm) /* This code is answered with 503. */
+    if (alarm && !publishing->serial) /* This code is answered with 503. */
         return rule_refuse(refusal, REFUSED_OUTCOME_UNKNOWN, "not published: publishers are blocked (%s)", alarm);
     if (amqp_properties_brief(message->properties, &brief))
         return rule_refuse(refusal, REFUSED_PRECONDITION, "cannot decode the properties of the message");
@@ -53,6 +55,11 @@ static enum rule_result start_publish(struct api_client *c, void *arg, struct re
     if (result == RULE_DONE) result = operation_check_frame(&c->principal, "properties", message->properties, refusal);
     if (result == RULE_DONE) result = publish_prepare(&c->publisher, &request, now_ms, &plan, refusal);
     if (result != RULE_DONE) return result;
+    if (publishing->serial) result = publish_act_on_delayed(&c->publisher, publishing->action, publishing->serial, &plan, refusal);
+    if (result != RULE_DONE) {
+        publish_plan_close(&plan);
+        return result;
+    }
     publishing->targets = plan.message.route->count + plan.message.route->store_count;
     publishing->returned = publish_is_returned(&plan.message);
     c->submitted = !publish_send(&c->publisher, &plan.message, now_ms);
@@ -61,12 +68,23 @@ static enum rule_result start_publish(struct api_client *c, void *arg, struct re
     return RULE_DONE;
 }
 
+static const struct api_operation publish_operation = {.start = start_publish, .confirm = end_publish};
+
+bool operation_act_on_delayed(struct api_session *s, struct slice exchange, struct slice routing_key, enum schedule_action action,
+                              uint64_t serial, bool *is_done, struct refusal *refusal)
+{
+    struct content message = {exchange, routing_key, slice_of("\0\0", 2), slice_str("")};
+    struct publishing publishing = {&message, action, serial};
+    bool is_known = api_session_run(s, &publish_operation, &publishing, refusal);
+    *is_done = publishing.stored;
+    return is_known;
+}
+
 bool operation_publish(struct api_session *s, const struct content *message, enum routing_outcome *outcome,
                        struct refusal *refusal)
 {
-    static const struct api_operation operation = {.start = start_publish, .confirm = end_publish};
     struct publishing publishing = {.message = message};
-    if (!api_session_run(s, &operation, &publishing, refusal)) return false;
+    if (!api_session_run(s, &publish_operation, &publishing, refusal)) return false;
     if (publishing.stored) *outcome = publishing.returned ? ROUTED_TO_NONE : ROUTED_TO_ALL;
     else *outcome = publishing.targets > 1 ? ROUTED_NOT_TO_ALL : ROUTED_AND_REFUSED;
     return true;

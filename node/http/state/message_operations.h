@@ -18,6 +18,11 @@ enum routing_outcome {
 bool operation_publish(struct api_session *s, const struct content *message, enum routing_outcome *outcome,
                        struct refusal *refusal);
 
+/* Cancels or sends the delayed message with this serial number, whose exchange and routing key the caller has read. It needs
+ * the permission to publish such a message. `*is_done` is false if the message no longer waits. */
+bool operation_act_on_delayed(struct api_session *s, struct slice exchange, struct slice routing_key, enum schedule_action action,
+                              uint64_t serial, bool *is_done, struct refusal *refusal);
+
 struct fetched_message {
     struct content content;
     bool redelivered;

@@ -4,7 +4,7 @@
 #include "node/protocols/rules/object_budget.h"
 #include "node/queue/machine/transaction_command.h"
 
-static const char refused[] = "a queue refused a message because it is full, paused or deleted";
+static const char refused[] = "a queue refused a message because it is full, paused or deleted, or a cancellation came too late";
 
 void transaction_init(struct transaction *t, struct publisher *publisher, size_t *total_bytes)
 {

@@ -325,6 +325,12 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
     if (result != RULE_DONE) return result;
     plan->properties = (struct buf){0};
     if (request->brief->flags & PUBLISH_INSPECTED_PROPERTIES) publish_rewrite_properties(request, plan);
+    plan->is_scheduled = false;
+    if (!request->is_relayed && ((marks && marks->schedule) || request->delay_ms || request->delivery_time_ms)) {
+        result = publish_schedule(publisher, request, plan, refusal);
+        if (result != RULE_DONE) publish_plan_close(plan);
+        if (result != RULE_DONE || plan->is_scheduled) return result;
+    }
     if (plan->half.verb) {
         publish_half_route(p, request, plan);
     } else if (headers.size) {

@@ -47,6 +47,10 @@ struct publish_request {
     /* The items of two arrays, whose permissions the caller has checked: routing keys that act as BCC, and the names
      * of queues that get the message besides those of its exchange. */
     struct slice more_keys, more_queues;
+    /* What the protocol itself says about a delay; 0: nothing. The time is since 1970, and goes before its header. */
+    uint64_t delay_ms, delivery_time_ms;
+    bool is_topic;   /* A delayed message waits even without a route, because the topic may have subscribers by then. */
+    bool is_relayed; /* It comes from a shovel or a federation link, so it has had its delay. */
 };
 
 /* A checked message and its route. */
@@ -67,6 +71,7 @@ struct publish_plan {
     struct route_store store; /* Of a message that is redirected, with its route. */
     struct route store_route;
     bool has_more_queues; /* It cannot be routed again later. */
+    bool is_scheduled;    /* It is redirected to wait at its exchange, or concerns a message that does. */
 };
 
 /* Sets up a publisher on `channel`, which has the number `number` and stays the caller's to close. */
@@ -93,11 +98,10 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
 /* Sends the planned message to one store instead of its queues. The store's group routes it when it forwards it. */
 void publish_redirect(struct publish_plan *plan, struct route_store store);
 
-/* Makes the planned message wait at `exchange`, whatever its type, which routes it again after `delay_ms`. A message
- * without a route stays unroutable, unless it is for a topic, which may have subscribers by then. The caller closes the
- * plan whatever the result. */
-enum rule_result publish_delay(struct publisher *publisher, struct slice exchange, bool is_topic, uint64_t delay_ms,
-                               struct publish_plan *plan, struct refusal *refusal);
+/* Turns the planned message into a request to cancel or send the delayed message with this serial number at its exchange. The
+ * caller must know that this message has the planned routing key, and closes the plan whatever the result. */
+enum rule_result publish_act_on_delayed(struct publisher *publisher, enum schedule_action action, uint64_t serial,
+                                        struct publish_plan *plan, struct refusal *refusal);
 
 /* Frees what the plan owns. */
 void publish_plan_close(struct publish_plan *plan);

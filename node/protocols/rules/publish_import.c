@@ -80,6 +80,14 @@ static bool has_route_when_due(struct topology *t, struct route_query query)
     return has_route;
 }
 
+/* The message gets its key back. If it has one that is not valid, it was scheduled before keys had a meaning. */
+static enum rule_result delay_again(struct import *i, bool is_topic, struct refusal *refusal)
+{
+    bool is_valid = publish_read_schedule_key(i->publisher->principal, i->brief.headers, &i->plan, refusal) == RULE_DONE;
+    if (!is_valid || i->plan.marks.schedule_action != SCHEDULE_REPLACE) i->plan.marks.schedule_action = 0;
+    return publish_delay(i->publisher, i->message->to_exchange, is_topic, i->message->delay_ms, &i->plan, refusal);
+}
+
 /* The bound queues have had the message, so it returns only to the history. */
 static enum rule_result route_to_history(struct import *i, struct refusal *refusal)
 {
@@ -169,8 +177,8 @@ static enum rule_result route_by_exchange(struct import *i, struct refusal *refu
     if (m->kept_as == CONTENT_RETAINED) return route_to_retained(i, refusal);
     if (is_retained_publish(m)) return redirect_to_retained(i, 0);
     bool is_topic = slice_is(m->to_exchange, "amq.topic");
-    if (m->delay_ms && (i->route.count || is_topic) && !i->route.held_back)
-        return publish_delay(i->publisher, m->to_exchange, is_topic, m->delay_ms, &i->plan, refusal);
+    if (m->delay_ms && (i->route.count || is_topic) && !i->route.held_back) return delay_again(i, is_topic, refusal);
+    if (m->delay_ms && i->plan.marks.schedule && has_route_when_due(access_topology(p), query)) return delay_again(i, true, refusal);
     if (i->route.count || has_route_when_due(access_topology(p), query)) return RULE_DONE;
     return rule_refuse(refusal, REFUSED_NOT_FOUND, "exchange '%.*s' in vhost '%.*s' has no route for the message",
                        SLICE_ARG(m->to_exchange), SLICE_ARG(p->vhost));

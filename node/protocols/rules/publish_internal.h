@@ -46,6 +46,19 @@ void publish_restore_origin(const struct principal *p, const struct publish_requ
 
 /* --- publish_delay.c --- */
 
+/* Makes the planned message wait at `exchange`, whatever its type, which routes it again after `delay_ms`. A message
+ * without a route stays unroutable, unless `is_topic`. The caller closes the plan whatever the result. */
+enum rule_result publish_delay(struct publisher *publisher, struct slice exchange, bool is_topic, uint64_t delay_ms,
+                               struct publish_plan *plan, struct refusal *refusal);
+
+/* Sets the action and the key in the plan's marks, if the headers have one. Never waits. */
+enum rule_result publish_read_schedule_key(const struct principal *p, struct slice headers, struct publish_plan *plan,
+                                           struct refusal *refusal);
+
+/* Applies what the request and its headers say about a delay and a key. The caller closes the plan whatever the result. */
+enum rule_result publish_schedule(struct publisher *publisher, const struct publish_request *request, struct publish_plan *plan,
+                                  struct refusal *refusal);
+
 /* Tells the group that routes a delayed message later whose no-local subscriptions to leave out. */
 void publish_name_client(struct publish_plan *plan, int64_t client);
 

@@ -120,7 +120,7 @@ bool stomp_activemq_apply_expires(const struct stomp_session *s, const struct st
 {
     int64_t expires_ms;
     if (!stomp_parse_integer(stomp_header(f, "expires"), 1, INT64_MAX, &expires_ms)) return false;
-    int64_t now_ms = s->settings->wall_clock_ms ? (int64_t)s->settings->wall_clock_ms() : 0;
+    int64_t now_ms = (int64_t)session_wall_ms(s->principal.settings);
     int64_t ttl_ms = expires_ms > now_ms ? expires_ms - now_ms : 0;
     /* The earlier of the two counts. An invalid `expiration` stays, so that it is refused. */
     bool has_earlier = (p->flags & AMQP_HAS_EXPIRATION) && split_number(p->expiration, QUEUE_TIME_MS_MAX) <= ttl_ms;

@@ -40,10 +40,6 @@ static enum rule_result prepare(struct stomp_session *s, const struct stomp_dest
     /* With an expiration of 0 alone, a consumer that is waiting would still get the message. */
     if (result == RULE_DONE && timing.has_expired && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_3)
         plan->message.publish.ttl_ms = ENQUEUE_TTL_EXPIRED;
-    if (result != RULE_DONE || !timing.delay_ms) return result;
-    result = publish_delay(&s->publisher, plan->message.publish.content.exchange, d->kind == STOMP_TO_TOPIC,
-                           timing.delay_ms, plan, refusal);
-    if (result != RULE_DONE) publish_plan_close(plan);
     return result;
 }
 
@@ -69,7 +65,8 @@ static enum stomp_progress publish(struct stomp_session *s, const struct stomp_d
                                           .user_id = p->user_id};
     buf_clear(&s->properties);
     amqp_properties_encode(&s->properties, p);
-    struct publish_request request = {d->exchange, d->key, buf_slice(&s->properties), body, &brief};
+    struct publish_request request = {d->exchange, d->key, buf_slice(&s->properties), body, &brief,
+                                      .delay_ms = timing.delay_ms, .is_topic = d->kind == STOMP_TO_TOPIC};
     struct publish_plan plan;
     struct refusal refusal;
     enum rule_result result = prepare(s, d, &request, timing, &plan, &refusal);
@@ -185,7 +182,7 @@ static void answer_oldest(struct stomp_session *s)
     size_t start = s->conn.output.size;
     if (refused)
         stomp_put_error(&s->conn.output, &(struct stomp_error){.message = "Message refused", .receipt = id},
-                        slice_str("A queue refused the message, for example because the queue is full.\n"));
+                        slice_str("A queue refused the message, for example because it is full, or a cancellation came too late.\n"));
     else stomp_put_receipt(&s->conn.output, id);
     conn_emit(&s->conn, start);
     s->conn.late_reply_bytes += s->conn.output.size - start;

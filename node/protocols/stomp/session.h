@@ -18,7 +18,6 @@ struct stomp_settings {
     uint32_t frame_max;
     uint32_t connection_max;                    /* 0: no limit. */
     atomic_uint *connections;                   /* Shared by all shards. Used only if there is a limit. */
-    uint64_t (*wall_clock_ms)(void);            /* For the header `expires`. NULL: it is always 0. */
     const struct websocket_settings *websocket; /* NULL: STOMP over TCP. */
 };
 

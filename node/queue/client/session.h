@@ -53,7 +53,13 @@ struct session_settings {
     const char *node_name;
     size_t output_high_water;        /* bytes; above it session_wants_deliveries() is false */
     uint64_t (*work_clock_ms)(void); /* A cheap monotonic clock for the work budget. NULL: there is no budget. */
+    uint64_t (*wall_clock_ms)(void); /* For delivery times and expiry times. NULL: it is always 0. */
 };
+
+static inline uint64_t session_wall_ms(const struct session_settings *settings)
+{
+    return settings->wall_clock_ms ? settings->wall_clock_ms() : 0;
+}
 
 /* A client that came by TLS. */
 struct session_tls {

@@ -152,6 +152,19 @@ struct enqueue_half {
     uint32_t checks;
 };
 
+/* Concerns a message that waits in the command's only store, which is of ENQUEUE_STORE_DELAY. From level 16 on. */
+enum schedule_action {
+    SCHEDULE_REPLACE = 1, /* The command's message takes the key, and the place of any message that has it. */
+    SCHEDULE_CANCEL,      /* These two store nothing, and are refused if no such message waits. */
+    SCHEDULE_SEND,
+};
+enum { SCHEDULE_KEY_BYTES_MAX = 384 /* u8 size, routing key, the publisher's key */ };
+struct enqueue_schedule {
+    uint8_t action;   /* 0: none */
+    struct slice key; /* Empty: `serial` names the message. */
+    uint64_t serial;
+};
+
 /* What a few messages bring along besides content. Slices with data NULL: not there. */
 struct enqueue_marks {
     struct slice key;                    /* which message this is, for queues and exchanges that deduplicate */
@@ -165,6 +178,7 @@ struct enqueue_marks {
     uint32_t store_count;
     struct slice stores; /* encoded: enqueue_store_next() */
     struct enqueue_half half;
+    struct enqueue_schedule schedule;
     /* The message as an entry, for those of the queues that are logs: as it lies in a run, with what is behind it
      * (log_command.h). */
     struct slice entry;

@@ -36,6 +36,9 @@ enum removal_reason {
     /* This is no discard: a retained message, a will, or a copy for a history or a replay is no longer kept, or
      * compaction has removed a stream's message. */
     REMOVED_SUPERSEDED,
+    /* Nor are these: a delayed message was withdrawn, or a later one has taken its key. From feature level 16 on. */
+    REMOVED_CANCELLED,
+    REMOVED_REPLACED,
     REMOVAL_REASONS
 };
 
@@ -50,7 +53,7 @@ const char *removal_reason_name(enum removal_reason reason);
 /* Returns true if a message that leaves for this reason was neither acked nor passed on. */
 static inline bool removal_discards(enum removal_reason reason)
 {
-    return reason >= REMOVED_REJECTED && reason != REMOVED_SUPERSEDED;
+    return reason >= REMOVED_REJECTED && reason < REMOVED_SUPERSEDED;
 }
 
 struct queue;

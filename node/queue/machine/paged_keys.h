@@ -1,5 +1,5 @@
-/* The older keys of a large deduplication window, of the keys that a queue's messages hold, or of the outcomes of half
- * messages. They live in segments (docs/internals/decisions/0049-paged-keys.md).
+/* The older keys of a large deduplication window, of the keys that a queue's messages hold, of the outcomes of half
+ * messages, or of delayed messages. They live in segments (docs/internals/decisions/0049-paged-keys.md).
  *
  * Each key has a number that is never used again: its position in the window, or the place of its message. A key counts
  * for as long as its number is in the set, so removing keys reads and writes nothing.

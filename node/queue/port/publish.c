@@ -10,7 +10,7 @@ struct sharing {
     publish_share_cb each;
     void *arg;
     uint64_t *queues;
-    struct buf stores;
+    struct buf stores, schedule_key;
     struct buf entry; /* of the message, once a log wants it */
     size_t originals; /* bytes of it that are behind the entry */
     bool batches; /* the caller can send entries to a log by themselves */
@@ -66,6 +66,19 @@ static void make_entry(struct sharing *s)
     buf_close(&originals);
 }
 
+/* Topic permissions depend on the routing key, so it is part of the key. Nobody can then cancel what they could not schedule. */
+static struct enqueue_schedule schedule_of(struct sharing *s, const struct amqp_marks *m)
+{
+    struct slice routing_key = s->message->content.routing_key;
+    CHECK(!s->schedule_key.size); /* The message has one store, and no queue. */
+    if (m->schedule_key.size) {
+        buf_put_u8(&s->schedule_key, (uint8_t)routing_key.size);
+        buf_put_slice(&s->schedule_key, routing_key);
+        buf_put_slice(&s->schedule_key, amqp_mark_slice(&m->schedule_key));
+    }
+    return (struct enqueue_schedule){m->schedule_action, buf_slice(&s->schedule_key), m->schedule_serial};
+}
+
 static void share_marked(struct sharing *s, struct publish_share *result, uint32_t windowed, bool logs)
 {
     const struct amqp_marks *m = s->message->marks;
@@ -79,6 +92,7 @@ static void share_marked(struct sharing *s, struct publish_share *result, uint32
         marks.key_ttl_ms = m->key_ttl_ms < COMMAND_TIME_MS_MAX ? m->key_ttl_ms : COMMAND_TIME_MS_MAX;
         marks.producer = amqp_mark_slice(&m->producer);
         marks.sequence = m->sequence;
+        if (m->schedule_action) marks.schedule = schedule_of(s, m);
     }
     if (marks.key.data && marks.windowed) {
         marks.window = window->exchange;
@@ -141,6 +155,7 @@ unsigned publish_shares(const struct route *route, const struct publish *m, bool
         if (!was_shared(&s, i)) share(&s, route->stores[i].group, 0, 0);
     if (many) mem_free(s.queues);
     buf_close(&s.stores);
+    buf_close(&s.schedule_key);
     buf_close(&s.entry);
     return s.count;
 }

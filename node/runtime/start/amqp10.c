@@ -2,7 +2,6 @@
 
 #include "base/hash.h"
 #include "node/protocols/rules/rule.h"
-#include "replication/sys/clock.h"
 
 /* Returns false if the user is known already, or if there is no room. Any thread. */
 static bool remember_user(struct amqp10_setup *setup, struct slice user)
@@ -51,7 +50,6 @@ void amqp10_setup_init(struct amqp10_setup *setup, const struct config *c, struc
                                                 .link_credit = (uint32_t)c->amqp10.link_credit,
                                                 .incoming_window = (uint32_t)c->amqp10.incoming_window,
                                                 .activemq_conventions = c->amqp10.activemq_conventions,
-                                                .wall_clock_ms = clock_wall_ms,
                                                 .on_old_address = log_old_address,
                                                 .on_old_address_arg = setup};
     settings->web_amqp = settings->amqp10;

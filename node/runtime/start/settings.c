@@ -9,6 +9,7 @@
 #include "node/runtime/start/kafka.h"
 #include "node/runtime/start/resources.h"
 #include "replication/group/group.h"
+#include "replication/sys/clock.h"
 #include "router/cluster_settings.h"
 #include "router/pattern.h"
 
@@ -148,7 +149,8 @@ void settings_fill(struct node_settings *s, const struct config *c)
                     .cluster_name = c->cluster_name,
                     .node_name = c->node_name,
                     .output_high_water = 1 << 20,
-                    .work_clock_ms = shard_work_clock_ms},
+                    .work_clock_ms = shard_work_clock_ms,
+                    .wall_clock_ms = clock_wall_ms},
         .stream = {.frame_max = (uint32_t)c->stream_frame_max},
         .graceful_close_timeout_ms = (uint32_t)c->graceful_close_timeout_ms,
         .witness = c->node_witness,

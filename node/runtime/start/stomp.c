@@ -1,6 +1,5 @@
 #include "node/runtime/start/stomp.h"
 
-#include "replication/sys/clock.h"
 
 static void fill_websocket(struct stomp_setup *setup, const struct config_websocket *web)
 {
@@ -30,7 +29,6 @@ void stomp_setup_init(struct stomp_setup *setup, const struct config *c, struct 
                                               .login_timeout_ms = (uint32_t)stomp->login_timeout_ms,
                                               .frame_max = (uint32_t)stomp->frame_max,
                                               .connection_max = (uint32_t)listeners->connection_max,
-                                              .wall_clock_ms = clock_wall_ms,
                                               .connections = &setup->connections};
     settings->web_stomp = settings->stomp;
     settings->web_stomp.websocket = &setup->websocket;

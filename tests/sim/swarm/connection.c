@@ -140,6 +140,10 @@ static void record_answer(struct connection *c, struct unconfirmed publish, bool
 
 static void on_confirm(struct connection *c, uint64_t tag, bool multiple, bool acked)
 {
+    if (c->handlers->answered) {
+        c->handlers->answered(c->owner, acked);
+        return;
+    }
     if (!tag || tag > c->publish_count) {
         world_fail(c->s->w, "connection %u got a confirm for a publish that it has not made", c->number);
         return;

@@ -26,6 +26,7 @@ struct connection_handlers {
     void (*body)(void *owner, uint64_t tag, struct slice body); /* instead, for messages outside the history */
     void (*confirmed)(void *owner, struct message *message);
     void (*nacked)(void *owner, struct message *message);
+    void (*answered)(void *owner, bool is_ack); /* instead of both, for one publish at a time outside the history */
     void (*closed)(void *owner);
 };
 

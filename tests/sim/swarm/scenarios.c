@@ -6,6 +6,7 @@
 #include "node/queue/port/port_internal.h"
 #include "replication/group/group_internal.h"
 #include "tests/sim/swarm/admin.h"
+#include "tests/sim/swarm/cancellations.h"
 #include "tests/sim/swarm/full_rebuild.h"
 #include "tests/sim/swarm/held_queue.h"
 #include "tests/sim/swarm/jms.h"
@@ -292,6 +293,11 @@ static void held_queue(const struct script *script)
     held_queue_run(script->s, script->tick);
 }
 
+static void cancellations(const struct script *script)
+{
+    cancellations_run(script->s, script->tick);
+}
+
 static void jms(const struct script *script)
 {
     jms_scenario_run(script->s, script->tick);
@@ -416,6 +422,7 @@ const struct scenario *scenario_find(const char *name)
                                                 {"outdated-copy", full_rebuild, false, false},
                                                 {"snapshots", reverts, false, false},
                                                 {"rejections", rejections, false, false},
+                                                {"cancellations", cancellations, false, false},
                                                 {"jms", jms, false, false}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
@@ -440,7 +447,8 @@ void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
     plan->has_old_data = scenario->has_old_data;
     plan->forbids_degraded = plan->copies = false;
     plan->replace_failed_after_ms = scenario->has_old_data ? 0 : REPLACE_FAILED_AFTER_MS;
-    if (scenario->run == jms) plan->replace_failed_after_ms = 0;
+    if (scenario->run == jms || scenario->run == cancellations) plan->replace_failed_after_ms = 0;
+    if (scenario->run == cancellations && !plan->bounds.table_size) plan->bounds.table_size = 8; /* It scales the runs. */
     if (scenario->run == rebuild_in_pieces) plan_pair_with_pieces(plan);
     if (scenario->run == rejections) plan_rejections(plan);
     if (scenario->run == reverts) reverts_adjust_plan(plan);

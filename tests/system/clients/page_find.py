@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The browser's part of test_page_find.py and test_send_back.py: `page_find.py BASE_URL order|send_back|browsing|cluster`."""
+"""The browser's part of test_page_find.py, test_send_back.py and test_cancellation.py: `page_find.py BASE_URL TOUR`."""
 
 import pathlib
 import tempfile
@@ -84,6 +84,15 @@ def send_back(tour):
     tour.shows("Stopped.")
     tour.press("Continue")
     tour.shows("Messages moved: 30.", "Not dead letters, and left here: 1.")
+
+
+def delayed(tour):
+    tour.go("find", "Find a message")
+    for by, value, label, outcome in ("due", "90", "Send now", "sent"), ("schedule_key", "tomorrow", "Delete message", "deleted"):
+        search(tour, value, by=by)
+        tour.shows("Found 1.", label)
+        tour.press(label)
+        tour.shows(f"Message {outcome}.")
 
 
 def stop_and_continue(tour):
@@ -172,4 +181,4 @@ def cluster(tour):
 
 
 if __name__ == "__main__":
-    run({"order": order, "send_back": send_back, "browsing": browsing, "cluster": cluster})
+    run({"order": order, "send_back": send_back, "delayed": delayed, "browsing": browsing, "cluster": cluster})

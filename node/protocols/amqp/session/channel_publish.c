@@ -209,7 +209,8 @@ static void publish(struct channel *ch, const struct amqp_properties_brief *brie
                                           ch->reply_consumer ? buf_slice(&ch->reply_queue) : (struct slice){0},
                                       .space = p->large,
                                       .mandatory = p->mandatory,
-                                      .transactional = ch->tx.open != NULL};
+                                      .transactional = ch->tx.open != NULL,
+                                      .is_relayed = ch->session->link_id || ch->session->is_foreign_shovel};
     struct publish_plan plan;
     struct refusal refusal;
     enum rule_result result = publish_prepare(&ch->publisher, &request, ch->session->conn.now_ms, &plan, &refusal);

@@ -99,6 +99,6 @@ enum rule_result amqp10_activemq_schedule(struct amqp10_connection *c, struct sl
     report_annotations(&c->principal, m->message_annotations);
     if (!m->application_properties.size) return RULE_DONE;
     if (activemq_read_delay(&c->principal, c->received.brief.headers, &delay_ms, refusal) != RULE_DONE) return RULE_REFUSED;
-    if (delay_ms) put_scheduled(out, payload, m, c->settings->wall_clock_ms ? c->settings->wall_clock_ms() : 0, delay_ms);
+    if (delay_ms) put_scheduled(out, payload, m, session_wall_ms(c->principal.settings), delay_ms);
     return RULE_DONE;
 }

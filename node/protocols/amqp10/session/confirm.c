@@ -81,7 +81,7 @@ static void send_rejected(struct amqp10_session *s, const struct amqp10_unconfir
     const struct queue_record *queue = topology_queue_by_id(access_topology(&s->connection->principal), u->queue);
     bool is_full = !u->queue || (queue && !(queue->paused & PAUSE_PUBLISHES));
     struct amqp10_fault fault = {is_full ? CONDITION_LIMIT_EXCEEDED : CONDITION_PRECONDITION_FAILED,
-                                 "a queue refused the message because it is full, paused or deleted"};
+                                 "a queue refused the message because it is full, paused or deleted, or a cancellation came too late"};
     struct buf info = {0}, error = {0};
     if (queue) {
         size_t map = amqp10_open_map(&info);

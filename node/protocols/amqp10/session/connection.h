@@ -21,7 +21,6 @@ struct amqp10_settings {
     uint32_t connection_max;                         /* 0: no limit. */
     atomic_uint *connections;                        /* Shared by all shards. Used only if there is a limit. */
     const struct websocket_settings *websocket;      /* NULL: AMQP over TCP. */
-    uint64_t (*wall_clock_ms)(void);                 /* For delivery times and UTC(). NULL: it is always 0. */
     bool activemq_conventions;
 
     /* Called on the connection's thread for its first address of version 1. The slices are borrowed. May be NULL. */

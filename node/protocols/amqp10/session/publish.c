@@ -9,32 +9,13 @@
 enum { DECLARE_QUEUE = 1, QUEUE_DECLARED, BIND_VIRTUAL, QUEUE_READY, PUBLISH };
 enum { NOT_JMS = -1, JMS_QUEUE, JMS_TOPIC, JMS_TEMPORARY_QUEUE, JMS_TEMPORARY_TOPIC };
 
-/* Returns false if the annotation is there, but is no number of milliseconds. */
-static bool read_ms(const struct amqp10_received *m, const char *annotation, uint64_t *ms)
+/* The header that is made from a timestamp has only seconds. */
+static uint64_t read_delivery_time_ms(const struct amqp10_received *m)
 {
     struct operand value;
-    operand_find(m->message.message_annotations, slice_str(annotation), &value);
-    *ms = value.kind == OPERAND_INTEGER && value.integer > 0 ? (uint64_t)value.integer : 0;
-    return value.kind == OPERAND_INTEGER || value.kind == OPERAND_NULL;
-}
-
-/* A time goes before a delay. A shovel's messages have had their delay at its source. */
-static enum rule_result apply_delay(struct amqp10_session *s, struct slice exchange, bool is_jms,
-                                    struct publish_plan *plan, struct refusal *refusal)
-{
-    const struct amqp10_connection *c = s->connection;
-    uint64_t time_ms = 0, delay_ms = 0;
-    bool is_valid = read_ms(&c->received, "x-opt-delivery-time", &time_ms) &&
-                    read_ms(&c->received, "x-opt-delivery-delay", &delay_ms);
-    if ((is_valid && !time_ms && !delay_ms) || amqp10_shovel_id(c)) return RULE_DONE;
-    if (!is_valid)
-        return rule_refuse(refusal, REFUSED_INVALID,
-                           "x-opt-delivery-time and x-opt-delivery-delay must be whole numbers of milliseconds");
-    if (time_ms) {
-        uint64_t now_ms = c->settings->wall_clock_ms ? c->settings->wall_clock_ms() : 0;
-        delay_ms = time_ms > now_ms ? time_ms - now_ms : 0;
-    }
-    return delay_ms ? publish_delay(&s->publisher, exchange, is_jms && exchange.size, delay_ms, plan, refusal) : RULE_DONE;
+    if (!m->message.message_annotations.size) return 0;
+    operand_find(m->message.message_annotations, slice_str("x-opt-delivery-time"), &value);
+    return value.kind == OPERAND_INTEGER && value.integer > 0 ? (uint64_t)value.integer : 0;
 }
 
 enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange, struct slice key, bool is_list,
@@ -47,16 +28,14 @@ enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange,
                                       .body = m->body,
                                       .envelope = m->envelope,
                                       .brief = &m->brief,
-                                      .transactional = transactional};
+                                      .transactional = transactional,
+                                      .delivery_time_ms = read_delivery_time_ms(m),
+                                      .is_topic = is_jms,
+                                      .is_relayed = amqp10_shovel_id(s->connection) != 0};
     uint64_t now_ms = s->connection->conn.now_ms;
     struct activemq_name list = {key, exchange.size > 0};
-    enum rule_result result = is_list ? activemq_prepare(&s->publisher, slice_str(AMQP10_TOPIC_EXCHANGE), list, request,
-                                                         now_ms, plan, refusal)
-                                      : publish_prepare(&s->publisher, &request, now_ms, plan, refusal);
-    if (result != RULE_DONE || !m->message.message_annotations.size) return result;
-    result = apply_delay(s, is_list ? plan->message.publish.content.exchange : exchange, is_jms, plan, refusal);
-    if (result != RULE_DONE) publish_plan_close(plan);
-    return result;
+    return is_list ? activemq_prepare(&s->publisher, slice_str(AMQP10_TOPIC_EXCHANGE), list, request, now_ms, plan, refusal)
+                   : publish_prepare(&s->publisher, &request, now_ms, plan, refusal);
 }
 
 /* The next message on an anonymous link may have another address, so only a link with an address is detached. */

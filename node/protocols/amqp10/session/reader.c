@@ -220,7 +220,7 @@ static bool passes_expressions(struct amqp10_reader *r, const struct amqp10_mess
 {
     struct amqp10_connection *c = r->link->session->connection;
     uint64_t (*clock_ms)(void) = c->principal.settings->work_clock_ms;
-    int64_t wall_ms = c->settings->wall_clock_ms ? (int64_t)c->settings->wall_clock_ms() : 0;
+    int64_t wall_ms = (int64_t)session_wall_ms(c->principal.settings);
     bool passes = true;
     if (clock_ms && !c->filters_until_ms) c->filters_until_ms = clock_ms() + CONN_BUDGET_MS;
     while (passes && r->next_part < amqp10_filter_part_count(r->expressions)) {

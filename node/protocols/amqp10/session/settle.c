@@ -185,10 +185,9 @@ static bool is_last_queue(const struct amqp10_link *link)
  * a dead letter, and returning it at once would make the client loop. The result borrows the annotations. */
 static struct outcome spare_dead_letter(const struct amqp10_link *link, struct outcome o)
 {
-    const struct amqp10_settings *settings = link->session->connection->settings;
     if (o.settlement != SETTLE_REJECT || o.state.code != AMQP10_MODIFIED || !is_last_queue(link)) return o;
     o.settlement = SETTLE_FAIL;
-    o.deliver_at_ms = (settings->wall_clock_ms ? settings->wall_clock_ms() : 0) + DEAD_LETTER_PAUSE_MS;
+    o.deliver_at_ms = session_wall_ms(link->session->connection->principal.settings) + DEAD_LETTER_PAUSE_MS;
     return o;
 }
 

@@ -160,8 +160,8 @@ static enum mqtt_progress send_in_order(struct mqtt_session *s, const struct mqt
 {
     const struct outgoing *message = &plan->message;
     uint8_t usual = path_of(&p->message);
-    if (usual == MQTT_DIRECT && !message->route->count && !message->route->store_count) {
-        send_planned(s, p, plan, MQTT_DIRECT); /* It goes nowhere, so it overtakes nothing. */
+    if (usual == MQTT_DIRECT && (plan->is_scheduled || (!message->route->count && !message->route->store_count))) {
+        send_planned(s, p, plan, MQTT_DIRECT); /* It waits or goes nowhere, so it overtakes nothing. */
         return MQTT_DONE;
     }
     uint8_t wanted = usual == MQTT_DIRECT ? path_of_plain(s, message) : usual;
@@ -189,7 +189,12 @@ static enum mqtt_progress publish(struct mqtt_session *s, const struct mqtt_pack
     CHECK(!amqp_properties_brief(content.properties, &brief));
     struct publish_request request = {content.exchange, key, content.properties, content.body, &brief};
     request.mqtt_topic = mqtt_details_topic(content.mqtt);
+    request.is_topic = true;
     enum rule_result result = publish_prepare(&s->publisher, &request, s->conn.now_ms, &plan, &refusal);
+    if (result == RULE_DONE && plan.is_scheduled && path_of(m) != MQTT_DIRECT) {
+        publish_plan_close(&plan);
+        result = rule_refuse(&refusal, REFUSED_PRECONDITION, "a delayed message or a cancellation cannot be retained or have QoS 2");
+    }
     if (result != RULE_DONE) return result == RULE_WAIT ? mqtt_follow(s, result, &refusal) : refuse(s, p, &refusal);
     plan.message.publish.content.mqtt = content.mqtt;
     enum mqtt_progress progress = send_in_order(s, p, &plan);

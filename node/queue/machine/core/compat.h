@@ -152,6 +152,8 @@ enum machine_change {
     SINCE_KEPT_NAMES = MACHINE_VERSION_1_3,
     /* Manifests and handovers say when queued messages arrived. */
     SINCE_ARRIVAL_TIMES = MACHINE_VERSION_1_3,
+    /* A delayed message can have a key, and can be cancelled. */
+    SINCE_SCHEDULE_KEYS = MACHINE_VERSION_1_3,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

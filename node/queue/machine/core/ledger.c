@@ -23,7 +23,9 @@ const char *removal_reason_name(enum removal_reason reason)
                                                        [REMOVED_ROLLED_BACK] = "rolled_back",
                                                        [REMOVED_EXCHANGE_DELETED] = "exchange_deleted",
                                                        [REMOVED_DAMAGED] = "damaged",
-                                                       [REMOVED_SUPERSEDED] = "superseded"};
+                                                       [REMOVED_SUPERSEDED] = "superseded",
+                                                       [REMOVED_CANCELLED] = "cancelled",
+                                                       [REMOVED_REPLACED] = "replaced"};
     CHECK(reason < REMOVAL_REASONS);
     return names[reason];
 }

@@ -60,6 +60,7 @@ enum block_id {
     BLOCK_HANDOVERS,
     BLOCK_AWAITED,
     BLOCK_AGES,
+    BLOCK_SCHEDULE_KEYS,
     BLOCK_COUNT
 };
 
@@ -99,6 +100,7 @@ enum section {
     SECTION_HANDOVERS = 110,
     SECTION_AWAITED = 130,
     SECTION_AGES = 131,
+    SECTION_SCHEDULE_KEYS = 135,
 };
 
 struct state_block {

@@ -1,6 +1,6 @@
 #include "node/queue/machine/forwarding/delayed.h"
 
-#include "node/queue/machine/forwarding/private.h"
+#include "node/queue/machine/forwarding/schedule.h"
 #include "node/queue/machine/strict_limit.h"
 
 enum { EXCHANGE_KEY_MAX = 2 * (UINT8_MAX + 1) };
@@ -9,26 +9,6 @@ struct delayed_exchange {
     struct list schedules; /* one for each owner that has had these names; seldom more than one */
     struct slice key, vhost, name;
     uint8_t bytes[]; /* u8 size, vhost, name */
-};
-
-/* It exists while it holds or counts messages. */
-struct schedule {
-    struct delayed_exchange *exchange;
-    uint64_t owner;
-    struct list link, exchange_link;
-    struct pending_message **loose; /* a heap */
-    size_t loose_count, loose_capacity;
-    struct delayed_run **runs; /* a heap */
-    size_t run_count, run_capacity;
-    uint64_t in_runs;
-    uint64_t released, among_retries; /* See delayed_count_outside(). */
-    uint64_t routed;                  /* See delayed_count_routed(). */
-
-    /* update() derives these. */
-    struct due_key next;
-    struct schedule_heap *heap; /* NULL if it holds no messages */
-    size_t heap_index;
-    bool is_sealable;
 };
 
 static uint32_t loose_max(const struct queue_machine *m)
@@ -69,12 +49,17 @@ static bool schedule_before(const void *a, const void *b)
     return due_key_before((*(struct schedule *const *)a)->next, (*(struct schedule *const *)b)->next);
 }
 
+static void message_placed(void *item, size_t index)
+{
+    (*(struct pending_message **)item)->heap_index = (uint32_t)index;
+}
+
 static void schedule_placed(void *item, size_t index)
 {
     (*(struct schedule **)item)->heap_index = index;
 }
 
-const struct heap_order scheduled_order = {sizeof(struct pending_message *), message_before, NULL};
+const struct heap_order scheduled_order = {sizeof(struct pending_message *), message_before, message_placed};
 static const struct heap_order run_order = {sizeof(struct delayed_run *), run_before, NULL};
 static const struct heap_order schedule_order = {sizeof(struct schedule *), schedule_before, schedule_placed};
 
@@ -95,10 +80,23 @@ static struct delayed_exchange *find_exchange(const struct queue_machine *m, str
     return map_str_get(&m->forwarding->delayed.exchanges, exchange_key(space, vhost, name));
 }
 
+struct schedule *schedule_find(const struct queue_machine *m, struct slice vhost, struct slice exchange, uint64_t owner)
+{
+    const struct delayed_exchange *x = find_exchange(m, vhost, exchange);
+    if (!x) return NULL;
+    LIST_FOR(&x->schedules, at) {
+        struct schedule *s = LIST_ITEM(at, struct schedule, exchange_link);
+        if (s->owner == owner) return s;
+    }
+    return NULL;
+}
+
 static struct schedule *find_or_create(struct queue_machine *m, struct slice vhost, struct slice name, uint64_t owner)
 {
-    struct delayed_exchange *x = find_exchange(m, vhost, name);
+    struct schedule *s = schedule_find(m, vhost, name, owner);
     owners_charge_vhost(m, vhost);
+    if (s) return s;
+    struct delayed_exchange *x = find_exchange(m, vhost, name);
     if (!x) {
         x = mem_alloc(sizeof *x + 1 + vhost.size + name.size);
         list_init(&x->schedules);
@@ -107,11 +105,7 @@ static struct schedule *find_or_create(struct queue_machine *m, struct slice vho
         x->name = slice_of(x->bytes + 1 + vhost.size, name.size);
         map_str_set(&m->forwarding->delayed.exchanges, x->key, x);
     }
-    LIST_FOR(&x->schedules, at) {
-        struct schedule *s = LIST_ITEM(at, struct schedule, exchange_link);
-        if (s->owner == owner) return s;
-    }
-    struct schedule *s = mem_alloc(sizeof *s);
+    s = mem_alloc(sizeof *s);
     *s = (struct schedule){.exchange = x, .owner = owner};
     list_append(&x->schedules, &s->exchange_link);
     list_append(&m->forwarding->delayed.schedules, &s->link);
@@ -142,8 +136,7 @@ static bool run_is_next(const struct schedule *s)
     return s->run_count && (!s->loose_count || due_key_before(s->runs[0]->next, key_of(s->loose[0])));
 }
 
-/* Call it after every change of a schedule. It frees one that is no longer needed. */
-static void update(struct queue_machine *m, struct schedule *s)
+void schedule_update(struct queue_machine *m, struct schedule *s)
 {
     struct delayed_state *state = &m->forwarding->delayed;
     state->sealable -= s->is_sealable;
@@ -151,14 +144,17 @@ static void update(struct queue_machine *m, struct schedule *s)
     state->sealable += s->is_sealable;
     if (s->heap) heap_remove(&schedule_order, s->heap->items, &s->heap->count, s->heap_index);
     s->heap = NULL;
+    if (!s->run_count) paged_keys_clear(&s->run_keys);
+    if (!s->loose_count) map_str_close(&s->loose_keys);
     if (!s->loose_count && !s->run_count) {
         if (!s->released && !s->among_retries && !s->routed) destroy_schedule(state, s);
         return;
     }
     enum delayed_load load = s->released < delayed_page_size(m) ? DELAYED_LIGHT : DELAYED_HEAVY;
     bool is_limited = s->routed >= PENDING_ASSURED && queue_machine_limits_vhost(m, STATE_PENDING, s->exchange->vhost);
-    s->heap = &state->by_load[s->released < released_max(m) && !is_limited ? load : DELAYED_PAUSED];
     s->next = run_is_next(s) ? s->runs[0]->next : key_of(s->loose[0]);
+    if (s->released >= released_max(m) || is_limited || delayed_is_locked(m, s->next.serial)) load = DELAYED_PAUSED;
+    s->heap = &state->by_load[load];
     s->heap->items = heap_push(&schedule_order, s->heap->items, &s->heap->count, &s->heap->capacity, &s);
 }
 
@@ -166,7 +162,7 @@ void delayed_follow_limits(struct queue_machine *m)
 {
     LIST_FOR(&m->forwarding->delayed.schedules, link) {
         struct schedule *s = LIST_ITEM(link, struct schedule, link);
-        if (s->routed >= PENDING_ASSURED) update(m, s);
+        if (s->routed >= PENDING_ASSURED) schedule_update(m, s);
     }
 }
 
@@ -176,17 +172,21 @@ void delayed_insert(struct queue_machine *m, struct pending_message *d)
     CHECK(machine_has(m, SINCE_DELAYED_RUNS));
     struct schedule *s = find_or_create(m, d->vhost, d->destination, d->owner);
     s->loose = heap_push(&scheduled_order, s->loose, &s->loose_count, &s->loose_capacity, &d);
+    if (d->key.size && map_str_get(&s->loose_keys, d->key)) pending_set_key(d, (struct slice){0}); /* a damaged manifest */
+    if (d->key.size) map_str_set(&s->loose_keys, d->key, d);
     s->among_retries = 0; /* The upgrade moves all of them here. */
     m->forwarding->delayed.loose++;
-    update(m, s);
+    schedule_update(m, s);
 }
 
-static struct pending_message *pop_loose(struct delayed_state *state, struct schedule *s)
+struct pending_message *schedule_take_loose(struct queue_machine *m, struct schedule *s, size_t index)
 {
-    CHECK(s->loose_count);
-    struct pending_message *d = s->loose[0];
-    heap_remove(&scheduled_order, s->loose, &s->loose_count, 0);
-    state->loose--;
+    CHECK(index < s->loose_count);
+    struct pending_message *d = s->loose[index];
+    CHECK(d->heap_index == index);
+    heap_remove(&scheduled_order, s->loose, &s->loose_count, index);
+    if (d->key.size) map_str_remove(&s->loose_keys, d->key);
+    m->forwarding->delayed.loose--;
     if (s->loose_count) return d;
     mem_free(s->loose);
     s->loose = NULL;
@@ -208,7 +208,7 @@ static void add_run(struct queue_machine *m, struct schedule *s, struct delayed_
     s->runs = heap_push(&run_order, s->runs, &s->run_count, &s->run_capacity, &run);
     s->in_runs += run->live;
     state->in_runs += run->live;
-    update(m, s);
+    schedule_update(m, s);
 }
 
 void delayed_insert_run(struct queue_machine *m, struct delayed_run *run)
@@ -258,7 +258,8 @@ void delayed_seal(struct queue_machine *m)
         owners_charge_like(m, s);
         struct delayed_run *run = delayed_run_create(count, delayed_page_size(m));
         while (run->live < count) {
-            struct pending_message *d = pop_loose(state, s);
+            struct pending_message *d = schedule_take_loose(m, s, 0);
+            if (d->key.size) paged_keys_add(&s->run_keys, m->keys, (struct paged_key){d->key, d->serial, run->live}, 0);
             delayed_run_append(m, run, d);
             pending_destroy(m, d);
         }
@@ -289,15 +290,17 @@ struct due_key delayed_next(const struct queue_machine *m)
     return s ? s->next : (struct due_key){UINT64_MAX, UINT64_MAX};
 }
 
-static struct pending_message *pop_from_run(struct queue_machine *m, struct schedule *s)
+struct pending_message *schedule_take_from_run(struct queue_machine *m, struct schedule *s, size_t index, uint32_t position)
 {
-    struct delayed_run *run = s->runs[0];
-    struct pending_message *d = delayed_run_pop(m, run);
+    CHECK(index < s->run_count);
+    struct delayed_run *run = s->runs[index];
+    struct pending_message *d = delayed_run_take(m, run, position);
+    paged_keys_remove(&s->run_keys, d->serial);
     uncount_in_runs(m, s, 1);
     if (run->live) {
-        heap_update(&run_order, s->runs, s->run_count, 0);
+        heap_update(&run_order, s->runs, s->run_count, index);
     } else {
-        heap_remove(&run_order, s->runs, &s->run_count, 0);
+        heap_remove(&run_order, s->runs, &s->run_count, index);
         drop_run(m, s, run);
     }
     return d;
@@ -309,8 +312,9 @@ struct pending_message *delayed_release(struct queue_machine *m, uint64_t *run)
     CHECK(s);
     owners_charge_like(m, s);
     *run = run_is_next(s) ? s->runs[0]->number : 0;
-    struct pending_message *d = *run ? pop_from_run(m, s) : pop_loose(&m->forwarding->delayed, s);
-    update(m, s);
+    struct pending_message *d = *run ? schedule_take_from_run(m, s, 0, s->runs[0]->head) : schedule_take_loose(m, s, 0);
+    pending_set_key(d, (struct slice){0});
+    schedule_update(m, s);
     return d;
 }
 
@@ -327,7 +331,7 @@ void delayed_count_outside(struct queue_machine *m, const struct pending_message
     CHECK(is_added || *count);
     *count = is_added ? *count + 1 : *count - 1;
     if (d->number) *total = is_added ? *total + 1 : *total - 1;
-    update(m, s);
+    schedule_update(m, s);
 }
 
 void delayed_count_routed(struct queue_machine *m, const struct pending_message *d, bool is_added)
@@ -335,7 +339,7 @@ void delayed_count_routed(struct queue_machine *m, const struct pending_message 
     struct schedule *s = find_or_create(m, d->vhost, d->destination, d->owner);
     CHECK(is_added || s->routed);
     s->routed = is_added ? s->routed + 1 : s->routed - 1;
-    if (s->routed <= PENDING_ASSURED) update(m, s);
+    if (s->routed <= PENDING_ASSURED) schedule_update(m, s);
 }
 
 /* --- removing --- */
@@ -345,7 +349,7 @@ static void drop_messages(struct queue_machine *m, struct schedule *s)
     m->forwarding->delayed.loose -= s->loose_count;
     while (s->loose_count) pending_destroy(m, s->loose[--s->loose_count]);
     while (s->run_count) drop_run(m, s, s->runs[--s->run_count]);
-    update(m, s);
+    schedule_update(m, s);
 }
 
 static struct schedule *find_forgotten(const struct queue_machine *m, const struct command_forget *c)
@@ -389,9 +393,11 @@ uint64_t delayed_discard(struct queue_machine *m, const struct content_range *ra
     uint64_t before = state->loose + state->in_runs;
     LIST_FOR_SAFE(&state->schedules, link) {
         struct schedule *s = LIST_ITEM(link, struct schedule, link);
+        for (size_t i = 0; i < s->loose_count; i++)
+            if (s->loose[i]->key.size && content_range_has(range, s->loose[i]->serial)) map_str_remove(&s->loose_keys, s->loose[i]->key);
         state->loose -= postponed_discard_from(m, s->loose, &s->loose_count, range);
         discard_from_runs(m, s, range);
-        update(m, s);
+        schedule_update(m, s);
     }
     return before - state->loose - state->in_runs;
 }
@@ -400,6 +406,7 @@ void delayed_open(struct queue_machine *m)
 {
     list_init(&m->forwarding->delayed.schedules);
     list_init(&m->forwarding->delayed.runs);
+    recall_init(&m->forwarding->delayed.locks);
 }
 
 void delayed_close(struct queue_machine *m)
@@ -413,6 +420,7 @@ void delayed_close(struct queue_machine *m)
     }
     CHECK(!state->exchanges.count);
     map_str_close(&state->exchanges);
+    recall_close(&state->locks);
     for (unsigned load = 0; load < DELAYED_LOADS; load++) mem_free(state->by_load[load].items);
 }
 

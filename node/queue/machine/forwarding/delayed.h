@@ -9,6 +9,7 @@
 
 #include "base/heap.h"
 #include "node/queue/machine/forwarding/delayed_run.h"
+#include "node/queue/machine/recall.h"
 
 /* These numbers of messages are replicated behaviour. The simulator scales them with queue_bounds.due_per_entry. */
 enum {
@@ -20,7 +21,7 @@ enum {
 enum delayed_load {
     DELAYED_LIGHT,  /* less than a page */
     DELAYED_HEAVY,  /* It pauses while the group has twice DELAYED_RELEASED_MAX. */
-    DELAYED_PAUSED, /* DELAYED_RELEASED_MAX, or its vhost lacks memory (STATE_PENDING) */
+    DELAYED_PAUSED, /* DELAYED_RELEASED_MAX, its vhost lacks memory (STATE_PENDING), or its next message is locked */
     DELAYED_LOADS
 };
 
@@ -36,7 +37,8 @@ struct delayed_state {
     uint64_t loose, in_runs, released;           /* messages */
     uint64_t sealable;                           /* schedules that have at least a page of loose messages */
     uint64_t last_run_number;
-    struct pile saving; /* See delayed_checkpoint.c. */
+    struct pile saving;  /* See delayed_checkpoint.c. */
+    struct recall locks; /* the IDs of prepared transactions, by the le64 serial numbers of the messages that they cancel */
 };
 
 /* Functions without a comment implement core/part.h. */
@@ -80,6 +82,13 @@ static inline bool delayed_owner_is_deleted(uint64_t owner, const struct command
     return owner < c->below && owner != c->vhost_id;
 }
 bool delayed_check(const struct queue_machine *m, struct err *err);
+
+/* --- delayed_keys.c --- */
+
+bool delayed_keys_exist(const struct queue_machine *m);
+void delayed_keys_encode(struct queue_machine *m, struct checkpoint *c);
+void delayed_keys_restore(struct queue_machine *m, struct reader *r);
+void delayed_keys_digest(const struct queue_machine *m, struct buf *b, struct fiber *f);
 
 /* --- delayed_checkpoint.c --- */
 

@@ -1,6 +1,7 @@
 /* The stored form of a run: the pages of its index, and its layout (docs/internals/formats/manifest.md). */
 #include "node/queue/machine/forwarding/delayed_run.h"
 #include "replication/store/damage.h"
+#include "replication/store/table_records.h"
 
 enum { CHECKED_BYTES = DELAYED_ENTRY_BYTES - sizeof(uint32_t) };
 
@@ -24,26 +25,38 @@ void delayed_page_encode(const struct delayed_run *run, uint32_t page, const str
     }
 }
 
+static bool decode_entry(const struct delayed_run *run, uint32_t position, const struct store *store, const uint8_t *bytes,
+                         struct delayed_entry *e)
+{
+    struct reader r = reader_of(slice_of(bytes, DELAYED_ENTRY_BYTES));
+    *e = (struct delayed_entry){0};
+    e->key.due_ms = reader_le64(&r);
+    e->key.serial = reader_le64(&r);
+    e->where = location_decode(&r);
+    uint32_t trailer = reader_le32(&r);
+    e->flags = (uint8_t)trailer;
+    if (trailer != trailer_of(run, position, bytes, e->flags) || !store_has(store, e->where)) *e = (struct delayed_entry){.is_lost = true};
+    return !e->is_lost;
+}
+
 bool delayed_page_decode(const struct delayed_run *run, uint32_t page, const struct store *store, const uint8_t *bytes,
                          struct delayed_entry *entries)
 {
     bool is_intact = true;
     for (uint32_t i = 0, position = page * run->page_size; i < delayed_page_length(run, page); i++, position++) {
-        const uint8_t *start = bytes + (size_t)i * DELAYED_ENTRY_BYTES;
-        struct reader r = reader_of(slice_of(start, DELAYED_ENTRY_BYTES));
-        struct delayed_entry *e = &entries[i];
-        *e = (struct delayed_entry){0};
-        if (!delayed_run_has(run, position)) continue;
-        e->key.due_ms = reader_le64(&r);
-        e->key.serial = reader_le64(&r);
-        e->where = location_decode(&r);
-        uint32_t trailer = reader_le32(&r);
-        e->flags = (uint8_t)trailer;
-        if (trailer == trailer_of(run, position, start, e->flags) && store_has(store, e->where)) continue;
-        *e = (struct delayed_entry){.is_lost = true};
-        is_intact = false;
+        entries[i] = (struct delayed_entry){0};
+        if (delayed_run_has(run, position))
+            is_intact &= decode_entry(run, position, store, bytes + (size_t)i * DELAYED_ENTRY_BYTES, &entries[i]);
     }
     return is_intact;
+}
+
+bool delayed_entry_read(const struct delayed_run *run, uint32_t position, struct store *store, struct delayed_entry *entry)
+{
+    uint8_t bytes[DELAYED_ENTRY_BYTES];
+    struct location page = *delayed_layout_page(&run->layout, position / run->page_size);
+    struct location range = {page.segment, page.offset + position % run->page_size * DELAYED_ENTRY_BYTES, sizeof bytes};
+    return store_read_range_now(store, range, bytes, &(struct err){0}) && decode_entry(run, position, store, bytes, entry);
 }
 
 bool delayed_page_read(const struct delayed_run *run, uint32_t page, struct store *store, struct delayed_entry *entries,

@@ -117,9 +117,18 @@ static const struct delayed_entry *load_entry(struct store *store, struct delaye
     return &run->cache[position % run->page_size];
 }
 
+/* Cancellations come in any order, so a page is loaded only by those who begin at its start, or to judge its damage. */
+static struct delayed_entry entry_at(struct store *store, struct delayed_run *run, uint32_t position)
+{
+    struct delayed_entry e;
+    bool is_cached = run->cache && run->cached_page == position / run->page_size;
+    bool is_single = !is_cached && position != run->head && position % run->page_size;
+    return is_single && delayed_entry_read(run, position, store, &e) ? e : *load_entry(store, run, position);
+}
+
 static struct due_key key_at(struct store *store, struct delayed_run *run, uint32_t position)
 {
-    return run->resident ? resident_at(run, position)->key : load_entry(store, run, position)->key;
+    return run->resident ? resident_at(run, position)->key : entry_at(store, run, position).key;
 }
 
 /* The caller gets the reference to the content. That of a lost entry stays in the layout until the run ends. */
@@ -131,17 +140,19 @@ static struct resident_message take(struct store *store, struct delayed_run *run
         message = *resident_at(run, position);
         resident_at(run, position)->content = (struct stored){0};
     } else {
-        const struct delayed_entry *e = load_entry(store, run, position);
-        if (e->is_lost || !delayed_layout_subtract(&run->layout, e->where)) store_retain(store, e->where);
-        message = message_of(e);
+        struct delayed_entry e = entry_at(store, run, position);
+        if (e.is_lost || !delayed_layout_subtract(&run->layout, e.where)) store_retain(store, e.where);
+        message = message_of(&e);
     }
     run->live--;
     run->bytes -= message.content.size;
     return message;
 }
 
+/* Messages are often cancelled in the order of their run, so the page stays in memory if one has left before its time. */
 static void find_head(struct queue_machine *m, struct delayed_run *run)
 {
+    bool was_due = run->next.due_ms <= m->now_ms;
     if (!run->live) return;
     for (; !delayed_run_has(run, run->head); run->head++) CHECK(run->head < run->count);
     struct due_key key = key_at(m->store, run, run->head);
@@ -149,7 +160,7 @@ static void find_head(struct queue_machine *m, struct delayed_run *run)
     if (run->resident) return;
     struct delayed_layout *l = &run->layout;
     delayed_layout_trim(l, run->head / run->page_size, m->store);
-    if (!run_is_routed(run) && run->next.due_ms > m->now_ms + CACHE_MS) delayed_run_drop_cache(run);
+    if (was_due && !run_is_routed(run) && run->next.due_ms > m->now_ms + CACHE_MS) delayed_run_drop_cache(run);
     else if (l->page_count > 1 && run->head % run->page_size == run->page_size / 2)
         store_read_hint(m->store, l->pages[1].segment, l->pages[1].offset, l->pages[1].size);
 }
@@ -164,12 +175,28 @@ static struct pending_message *take_pending(struct queue_machine *m, struct dela
     return d;
 }
 
-struct pending_message *delayed_run_pop(struct queue_machine *m, struct delayed_run *run)
+static void make_hole(struct delayed_run *run, uint32_t position)
 {
-    struct pending_message *d = take_pending(m, run, run->head);
-    run->head++;
-    find_head(m, run);
+    if (!run->holes) run->holes = mem_zalloc((run->count + 7) / 8);
+    run->holes[position / 8] |= (uint8_t)(1U << position % 8);
+}
+
+struct pending_message *delayed_run_take(struct queue_machine *m, struct delayed_run *run, uint32_t position)
+{
+    CHECK(delayed_run_has(run, position));
+    struct pending_message *d = take_pending(m, run, position);
+    if (position == run->head) {
+        run->head++;
+        find_head(m, run);
+    } else {
+        make_hole(run, position);
+    }
     return d;
+}
+
+uint64_t delayed_run_serial_at(struct queue_machine *m, struct delayed_run *run, uint32_t position)
+{
+    return delayed_run_has(run, position) ? key_at(m->store, run, position).serial : 0;
 }
 
 uint32_t delayed_run_discard(struct queue_machine *m, struct delayed_run *run, const struct content_range *range)
@@ -183,8 +210,7 @@ uint32_t delayed_run_discard(struct queue_machine *m, struct delayed_run *run, c
         d->number = 0; /* Its delayed exchange does not count it. */
         if (run->spilled) pending_remove(m, d, REMOVED_DAMAGED);
         else pending_destroy(m, d);
-        if (!run->holes) run->holes = mem_zalloc((run->count + 7) / 8);
-        run->holes[at / 8] |= (uint8_t)(1U << at % 8);
+        make_hole(run, at);
     }
     find_head(m, run);
     return before - run->live;

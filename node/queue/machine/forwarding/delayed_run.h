@@ -54,7 +54,7 @@ struct delayed_run {
     uint64_t first_serial, last_serial; /* the lowest and the highest of those */
     uint32_t count, page_size;          /* positions in all, and on one page */
     uint32_t head, live;                /* the first remaining position, and the number of remaining messages */
-    uint8_t *holes;                     /* a bit for each position that was discarded; NULL if none was */
+    uint8_t *holes;                     /* a bit for each position that was removed out of turn; NULL if none was */
     uint64_t bytes;                     /* of the remaining contents */
     struct due_key next;                /* of `head` */
     struct slice vhost, exchange;       /* borrowed from its schedule or class */
@@ -100,11 +100,13 @@ void delayed_run_append(struct queue_machine *m, struct delayed_run *run, const 
 /* Releases the remaining messages without reading or counting them. */
 void delayed_run_destroy(struct queue_machine *m, struct delayed_run *run);
 
-/* These two are for applying entries, so they cannot fail. If the index is damaged, a Raft group's only replica continues
+/* These are for applying entries, so they cannot fail. If the index is damaged, a Raft group's only replica continues
  * with its intact entries, and the others become unreadable messages. Any other replica stops (store_lose_state()). */
 
-/* Removes the first message, and hands it to the caller. */
-struct pending_message *delayed_run_pop(struct queue_machine *m, struct delayed_run *run);
+/* Removes the message at `position`, and hands it to the caller. */
+struct pending_message *delayed_run_take(struct queue_machine *m, struct delayed_run *run, uint32_t position);
+/* Returns the serial number of the message at `position`, or 0 if there is none. */
+uint64_t delayed_run_serial_at(struct queue_machine *m, struct delayed_run *run, uint32_t position);
 /* Removes the messages whose serial numbers are in `range`, and returns their number. Only spilled
  * ones are counted in the ledger. */
 uint32_t delayed_run_discard(struct queue_machine *m, struct delayed_run *run, const struct content_range *range);
@@ -125,6 +127,8 @@ bool delayed_page_decode(const struct delayed_run *run, uint32_t page, const str
 /* Reads and decodes a page. It blocks. Returns false and fills `err` if the page is unreadable. */
 bool delayed_page_read(const struct delayed_run *run, uint32_t page, struct store *store, struct delayed_entry *entries,
                        struct err *err);
+/* The same for the entry of one remaining message, which has a checksum of its own. */
+bool delayed_entry_read(const struct delayed_run *run, uint32_t position, struct store *store, struct delayed_entry *entry);
 
 /* Prepares a layout without contents for the run's remaining pages. */
 void delayed_layout_init(struct delayed_layout *l, const struct delayed_run *run);

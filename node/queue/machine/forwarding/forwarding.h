@@ -35,12 +35,14 @@ struct pending_message {
     uint64_t owner;                  /* the ID of the exchange or vhost with which it is deleted */
     struct slice vhost, destination; /* See pending_set_destination(). */
     struct slice targets;            /* See pending_set_targets(). */
+    struct slice key;                /* See pending_set_key(). */
     struct blob *annotations;        /* a reference, or NULL */
     union pending_details details;
 
     /* The forwarding part sets these. */
     uint64_t number;         /* 0 while it is scheduled */
     uint64_t due_ms, serial; /* while it is scheduled */
+    uint32_t heap_index;     /* while it is scheduled */
     uint32_t lanes;          /* that still hold it */
     uint32_t exchange_lanes; /* those of them that lead to exchanges */
     bool taken;              /* At least one target has accepted it. */
@@ -65,6 +67,8 @@ void pending_destroy(struct queue_machine *m, struct pending_message *d);
 void pending_set_destination(struct pending_message *d, struct slice vhost, struct slice destination);
 /* Copies the le64 IDs of the only queues that may get the message. Without any, its exchange decides. */
 void pending_set_targets(struct pending_message *d, struct slice targets);
+/* Copies the key of a delayed message that is not in a schedule. An empty one removes it. */
+void pending_set_key(struct pending_message *d, struct slice key);
 /* Takes over the message, numbers it, and asks the leader to route it. */
 void pending_submit(struct queue_machine *m, struct pending_message *d, struct effects *effects);
 /* Takes over a message that is in no list, and has it routed again after `after_ms`. */
@@ -119,9 +123,18 @@ void forwarding_send_control(struct queue_machine *m, uint32_t group, const stru
 /* Returns the number of commands in that lane. */
 uint64_t forwarding_control_backlog(const struct queue_machine *m, uint32_t group);
 
-/* Schedules a message of a delayed exchange, and takes a reference to its content. */
-void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,
+/* Schedules a message at an exchange, and takes a reference to its content. */
+void forwarding_delay(struct queue_machine *m, const struct enqueue_marks *marks, const struct enqueue_store *store,
                       const struct stored *content, uint8_t enqueue_flags);
+/* Carries out the action in `marks->schedule` on the waiting message. Returns false if there is none, or if it is locked
+ * and would be sent. */
+bool delayed_act(struct queue_machine *m, const struct enqueue_marks *marks);
+/* Returns whether that message waits, and no transaction has locked it. */
+bool delayed_is_available(struct queue_machine *m, const struct enqueue_marks *marks);
+/* Keeps that message, if there is one, from being sent until the prepared transaction that cancels it unlocks all its messages. */
+void delayed_lock(struct queue_machine *m, const struct enqueue_marks *marks, uint64_t transaction);
+void delayed_unlock(struct queue_machine *m, uint64_t transaction);
+bool delayed_has_locks(const struct queue_machine *m);
 /* Returns true if the producer has published this sequence to the exchange before. Otherwise remembers it. */
 bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks *marks,
                             const struct enqueue_store *store, struct slice routing_key);

@@ -199,4 +199,6 @@ const struct machine_part forwarding_part = {
     .blocks[BLOCK_SPILL_FLOORS] = {SECTION_SPILL_FLOORS, spill_floors_exist, NULL, spill_floors_restore,
                                    spill_floors_digest},
     .blocks[BLOCK_AWAITED] = {SECTION_AWAITED, awaited_exist, NULL, awaited_restore, awaited_digest},
+    .blocks[BLOCK_SCHEDULE_KEYS] = {SECTION_SCHEDULE_KEYS, delayed_keys_exist, delayed_keys_encode, delayed_keys_restore,
+                                    delayed_keys_digest},
 };

@@ -23,6 +23,7 @@ void pending_destroy(struct queue_machine *m, struct pending_message *d)
     blob_unref(d->annotations);
     mem_free((void *)d->vhost.data);
     mem_free((void *)d->targets.data);
+    mem_free((void *)d->key.data);
     kept_message_release(m, &d->kept);
 }
 
@@ -45,6 +46,12 @@ void pending_set_targets(struct pending_message *d, struct slice targets)
     mem_free((void *)d->targets.data);
     d->targets = (struct slice){0};
     if (targets.size) d->targets = slice_of(mem_strndup((const char *)targets.data, targets.size), targets.size);
+}
+
+void pending_set_key(struct pending_message *d, struct slice key)
+{
+    mem_free((void *)d->key.data);
+    d->key = slice_of(key.size ? mem_strndup((const char *)key.data, key.size) : NULL, key.size);
 }
 
 void pending_emit(const struct pending_message *d, struct effects *effects)
@@ -114,6 +121,7 @@ void pending_charge(struct queue_machine *m, const struct pending_message *d)
     mem_owner_adopt(d);
     mem_owner_adopt(d->vhost.data);
     mem_owner_adopt(d->targets.data);
+    mem_owner_adopt(d->key.data);
     mem_owner_adopt(d->annotations);
 }
 

@@ -40,11 +40,12 @@ void postponed_each(const struct queue_machine *m, scheduled_cb *each, void *arg
     delayed_each_loose(m, each, arg);
 }
 
-void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,
+void forwarding_delay(struct queue_machine *m, const struct enqueue_marks *marks, const struct enqueue_store *store,
                       const struct stored *content, uint8_t enqueue_flags)
 {
     CHECK(store->kind == ENQUEUE_STORE_DELAY);
     CHECK(content->blob);
+    if (marks->schedule.action) delayed_act(m, marks);
     struct pending_message *d = pending_create(PENDING_DELAYED);
     ledger_accept(m, NULL, 1);
     d->owner = store->owner;
@@ -56,8 +57,9 @@ void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct 
     blob_ref(content->blob);
     largest_note(m, content->size);
     m->unsaved_weight += content->size + MESSAGE_OVERHEAD;
-    pending_set_destination(d, vhost, store->exchange);
-    if (!store->exchange.size) awaited_note(m, vhost, content, d->due_ms);
+    pending_set_destination(d, marks->vhost, store->exchange);
+    pending_set_key(d, marks->schedule.key);
+    if (!store->exchange.size) awaited_note(m, marks->vhost, content, d->due_ms);
     postponed_insert(m, d);
 }
 

@@ -204,7 +204,7 @@ void spill_close(struct queue_machine *m)
 static struct pending_message *pop_first(struct queue_machine *m, struct delayed_run **runs, size_t *count)
 {
     CHECK(*count);
-    struct pending_message *d = delayed_run_pop(m, runs[0]);
+    struct pending_message *d = delayed_run_take(m, runs[0], runs[0]->head);
     if (runs[0]->live) heap_update(&run_order, runs, *count, 0);
     else heap_remove(&run_order, runs, count, 0);
     return d;

@@ -3,6 +3,12 @@
 #define WARREN_NODE_QUEUE_KEYS_KEYS_H
 
 #include "node/queue/machine/core/core.h"
+#include "node/queue/machine/paged_keys.h"
+
+/* Appends a set, which may be empty, to a manifest. Without a checkpoint, this leaves out what is local to the replica. */
+void paged_keys_encode(struct paged_keys *set, const struct queue_machine *m, struct checkpoint *c, struct buf *b, struct fiber *f);
+/* Returns the set, which the caller owns even if `r` has failed. */
+struct paged_keys *paged_keys_restore(struct queue_machine *m, struct reader *r);
 
 /* Returns the bytes that checkpoints have yet to write for paged keys, at most, without merges. */
 uint64_t keys_unsaved_bytes(const struct queue_machine *m);

@@ -1,4 +1,4 @@
-/* The keys part, as the core sees it. The queues and the half messages own the sets. */
+/* The keys part, as the core sees it. The queues, the half messages and the schedules own the sets. */
 #include "node/queue/machine/dedup.h"
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/keys/private.h"
@@ -83,21 +83,23 @@ static bool check(struct queue_machine *m, struct err *err)
 
 /* --- checkpoints --- */
 
-/* Without a checkpoint, this leaves out what is local to the replica. */
+void paged_keys_encode(struct paged_keys *set, const struct queue_machine *m, struct checkpoint *c, struct buf *b, struct fiber *f)
+{
+    fiber_worked(f, COST_SET);
+    buf_put_u8(b, set != NULL);
+    if (!set) return;
+    CHECK(set->numbers.count);
+    buf_put_le64(b, set->table.scope.seed);
+    buf_put_le64(b, set->checksum);
+    buf_put_varint(b, set->next_number);
+    number_set_encode(&set->numbers, b, f);
+    if (c) key_table_encode(&set->table, m, c);
+}
+
 static void encode_sets(const struct queue_machine *m, struct checkpoint *c, struct buf *b, struct fiber *f)
 {
     struct set_cursor cursor = {0};
-    for (const struct key_set *set; (set = next_set(m, &cursor)); fiber_worked(f, COST_SET)) {
-        struct paged_keys *paged = set->paged;
-        buf_put_u8(b, paged != NULL);
-        if (!paged) continue;
-        CHECK(paged->numbers.count);
-        buf_put_le64(b, paged->table.scope.seed);
-        buf_put_le64(b, paged->checksum);
-        buf_put_varint(b, paged->next_number);
-        number_set_encode(&paged->numbers, b, f);
-        if (c) key_table_encode(&paged->table, m, c);
-    }
+    for (const struct key_set *set; (set = next_set(m, &cursor));) paged_keys_encode(set->paged, m, c, b, f);
 }
 
 static void digest(const struct queue_machine *m, struct buf *b, struct fiber *f)
@@ -121,21 +123,28 @@ static void checkpoint_done(struct queue_machine *m, bool durable, struct fiber 
     if (durable) m->keys->saved_bytes = m->keys->saving_bytes;
 }
 
+struct paged_keys *paged_keys_restore(struct queue_machine *m, struct reader *r)
+{
+    if (!reader_u8(r)) return NULL;
+    struct paged_keys *set = paged_keys_create(m->keys, reader_le64(r));
+    set->checksum = reader_le64(r);
+    set->next_number = reader_varint(r);
+    number_set_decode(&set->numbers, r);
+    key_table_restore(&set->table, m, r);
+    if (!set->numbers.count) reader_fail(r);
+    return set;
+}
+
+/* All these sets are empty if only delayed messages have paged keys. Those follow in a block of their own. */
 static void restore(struct queue_machine *m, struct reader *r)
 {
     struct set_cursor cursor = {0};
     for (struct key_set *set; !r->failed && (set = next_set(m, &cursor));) {
-        if (!reader_u8(r)) continue;
         if (set != outcomes_key_set(m)) owners_charge_queue(m, m->order[cursor.next_queue - 1]);
-        else owners_charge_like(m, recall_oldest(&set->resident));
-        struct paged_keys *paged = set->paged = paged_keys_create(m->keys, reader_le64(r));
-        paged->checksum = reader_le64(r);
-        paged->next_number = reader_varint(r);
-        number_set_decode(&paged->numbers, r);
-        key_table_restore(&paged->table, m, r);
-        if (!paged->numbers.count) reader_fail(r);
+        else if (recall_count(&set->resident)) owners_charge_like(m, recall_oldest(&set->resident));
+        set->paged = paged_keys_restore(m, r);
     }
-    if (!has_sets(m) || !machine_has(m, SINCE_PAGED_KEYS)) reader_fail(r);
+    if (!machine_has(m, has_sets(m) ? SINCE_PAGED_KEYS : SINCE_SCHEDULE_KEYS)) reader_fail(r);
 }
 
 uint64_t keys_unsaved_bytes(const struct queue_machine *m)

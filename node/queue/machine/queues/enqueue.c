@@ -317,12 +317,13 @@ static bool keep(struct queue_machine *m, struct machine_port *port, const struc
 {
     struct reader r = reader_of(c->marks.stores);
     struct enqueue_store store;
+    if (c->marks.schedule.action > SCHEDULE_REPLACE) return delayed_act(m, &c->marks);
     while (enqueue_store_next(&r, &store)) {
         if (store.kind >= ENQUEUE_STORE_RETAINED) return mqtt_take(m, port, c, &store, content, effects);
         if (store.owner || store.exchange_id) machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
         if (store.kind != ENQUEUE_STORE_DELAY) history_keep(m, c->marks.vhost, &store, content);
         else if (!postponed_is_duplicate(m, &c->marks, &store, parsed->routing_key))
-            forwarding_delay(m, c->marks.vhost, &store, content, c->flags);
+            forwarding_delay(m, &c->marks, &store, content, c->flags);
         else ledger_discard_arrival(m, NULL, REMOVED_DUPLICATE, 1);
     }
     return true;

@@ -96,6 +96,7 @@ static void finish(struct queue_machine *m, struct machine_port *port, enum outc
     for (size_t i = 0; i < t->count; i++) apply_held(m, port, t, &t->commands[i], outcome, effects);
     m->queueing->is_committing = false;
     m->ports.applying = applying;
+    if (t->id) delayed_unlock(m, t->id);
     transaction_destroy(m, t);
     if (port->is_orphan) remove_orphan(m, port, effects);
 }
@@ -113,6 +114,7 @@ static bool prepare(struct queue_machine *m, struct machine_port *port, const st
     t->coordinator_port = c->port;
     map_u64_set(&m->queueing->prepared, t->id, port);
     transaction_mark_deliveries(port, true);
+    transaction_lock_cancelled(m, t);
     machine_port_deliver(m, port, effects);
     return true;
 }
@@ -157,6 +159,7 @@ static void apply_of_port(struct queue_machine *m, struct machine_port *port, co
     case TRANSACTION_OP_REOPEN:
         if (!is_prepared) return;
         transaction_mark_deliveries(port, false);
+        delayed_unlock(m, port->transaction->id);
         map_u64_remove(&m->queueing->prepared, port->transaction->id);
         port->transaction->id = port->transaction->coordinator_port = port->transaction->coordinator = 0;
         return;

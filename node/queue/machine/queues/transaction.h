@@ -36,6 +36,8 @@ void transaction_mark_deliveries(struct machine_port *port, bool is_prepared);
 
 /* Returns whether all commands of the port's transaction can take effect now. */
 bool transaction_can_commit(struct queue_machine *m, struct machine_port *port, struct effects *effects);
+/* Keeps the delayed messages that a prepared transaction cancels from becoming due, until delayed_unlock(). */
+void transaction_lock_cancelled(struct queue_machine *m, const struct port_transaction *t);
 /* Returns whether a transaction holds a message for the queue. */
 bool transactions_have_promised(const struct queue_machine *m, uint64_t queue);
 

@@ -119,7 +119,7 @@ bool transactions_check(struct queue_machine *m, struct err *err)
     bool are_sound = true;
     LIST_FOR(&m->ports.order, link) are_sound &= is_sound(m, port_at(link), &orphaned);
     for (size_t i = 0; i < m->queue_count; i++) orphaned -= m->order[i]->orphaned;
-    if (are_sound && !orphaned) return true;
+    if (are_sound && !orphaned && (m->queueing->prepared.count || !delayed_has_locks(m))) return true;
     err_set(err, ERR_INVALID, "the transactions do not match their ports and deliveries");
     return false;
 }
@@ -149,7 +149,7 @@ static int walk_message(const struct queue_machine *m, const struct command_enqu
                                    .bytes = bytes, .resident = bytes, .where = content->where};
     struct enqueue_store store;
     int code = c->queue_count ? visit(arg, &record, err) : 0;
-    if (!c->marks.store_count) return code;
+    if (!c->marks.store_count || c->marks.schedule.action > SCHEDULE_REPLACE) return code;
     for (struct reader r = reader_of(c->marks.stores); !code && enqueue_store_next(&r, &store);) {
         if (store.kind != ENQUEUE_STORE_DELAY) continue;
         record = (struct walked_record){CONTENT_POSTPONED, PENDING_DELAYED, UINT64_MAX, .vhost = c->marks.vhost};

@@ -1,4 +1,5 @@
 /* Decides whether a Raft group can commit its share of a transaction. */
+#include "base/hash.h"
 #include "base/u64.h"
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/queues/annotation_limit.h"
@@ -13,6 +14,7 @@ struct demand {
 struct tally {
     struct map_u64 demands; /* by queue */
     struct map_u64 halves;  /* See half_would_take(). */
+    struct map_u64 keys;    /* hashes of the schedule keys that the transaction itself gives; it owns no values */
 };
 
 /* --- Messages --- */
@@ -87,12 +89,24 @@ static bool can_take_half(struct queue_machine *m, const struct held_command *he
     return can_take;
 }
 
+/* A commit promises that a cancelled message never arrives, so it fails if the cancellation comes too late. */
+static bool can_schedule(struct queue_machine *m, const struct enqueue_marks *marks, struct tally *tally)
+{
+    struct reader stores = reader_of(marks->stores);
+    struct enqueue_store store;
+    CHECK(enqueue_store_next(&stores, &store));
+    uint64_t hash = hash_bytes(marks->schedule.key.data, marks->schedule.key.size, hash_slice(store.exchange));
+    if (marks->schedule.action == SCHEDULE_REPLACE) map_u64_set(&tally->keys, hash, tally);
+    return map_u64_get(&tally->keys, hash) || delayed_is_available(m, marks);
+}
+
 static bool can_store(struct queue_machine *m, const struct port_transaction *t, const struct held_command *held,
                       struct tally *tally, struct effects *effects)
 {
     struct command_enqueue c;
     if (!held_command_read_enqueue(t, held, &c) || has_mqtt_store(&c)) return false;
     if (c.marks.half.verb && !can_take_half(m, held, &c, tally)) return false;
+    if (c.marks.schedule.action && !can_schedule(m, &c.marks, tally)) return false;
     struct reader ids = reader_of(c.queue_ids);
     for (uint32_t i = 0; i < c.queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));
@@ -138,10 +152,20 @@ bool transaction_can_commit(struct queue_machine *m, struct machine_port *port, 
     }
     free_values(&tally.demands);
     free_values(&tally.halves);
+    map_u64_close(&tally.keys);
     return can_commit;
 }
 
 /* --- Promises --- */
+
+void transaction_lock_cancelled(struct queue_machine *m, const struct port_transaction *t)
+{
+    struct command_enqueue c;
+    CHECK(t->id);
+    for (size_t i = 0; i < t->count; i++)
+        if (held_command_read_enqueue(t, &t->commands[i], &c) && c.marks.schedule.action == SCHEDULE_CANCEL)
+            delayed_lock(m, &c.marks, t->id);
+}
 
 static bool has_message_for(const struct port_transaction *t, uint64_t queue)
 {
