@@ -14,14 +14,10 @@
 #include "node/http/state/items.h"
 #include "node/http/state/shards.h"
 #include "node/http/state/site.h"
+#include "node/protocols/rules/declare.h"
 #include "router/link_owner.h"
 #include "router/queue_defaults.h"
 #include "router/vhost_objects.h"
-
-static bool is_systems(struct slice name)
-{
-    return !name.size || (name.size >= 4 && !memcmp(name.data, "amq.", 4));
-}
 
 json_t *definitions_project(const json_t *from, const char *const *members)
 {
@@ -73,7 +69,7 @@ static void list_exchanges(struct shard *s, void *arg)
     const struct exchange *x = NULL;
     struct topology *t = broker_topology(shard_broker(s));
     for (unsigned i = 0; i < HTTP_SLICE && (x = vhost_next_exchange(t, w->vhost, &w->cursor)); i++) {
-        if (is_systems(x->name)) continue;
+        if (!x->name.size || declare_name_is_reserved(x->name)) continue;
         json_array_append_new(w->array, exchange_declared(x));
     }
     w->more = x != NULL;
@@ -216,23 +212,24 @@ static void walk(struct http *h, const struct section *section, struct slice vho
 }
 
 /* Since 4.2 RabbitMQ says what a file is of, for people and for tools that must not take one kind for the other. */
-static void put_origin(json_t *o, const char *format, const char *kind, const char *key, json_t *name)
-{
-    json_put(o, "rabbitmq_definition_format", json_string(format));
-    json_put(o, "explanation", json_sprintf("Definitions of %s '%s'", kind, json_string_value(name)));
-    json_put(o, key, name);
-    /* The version in the file is only what product.version says. Queues with other defaults have an argument. */
-    json_put(o, QUEUE_DEFAULTS_MEMBER, json_string(queue_defaults_names[DEFAULTS_OF_3_13]));
-}
-
-static json_t *head_of_vhost(struct http *h, struct slice vhost)
+static json_t *origin_of(struct http *h, const char *format, const char *kind, const char *key, json_t *name)
 {
     json_t *o = json_object();
     json_put(o, "rabbit_version", json_string(h->params.version));
     json_put(o, "rabbitmq_version", json_string(h->params.version));
     json_put(o, "product_name", json_string(h->params.product));
     json_put(o, "product_version", json_string(h->params.version));
-    put_origin(o, "single_virtual_host", "virtual host", "original_vhost_name", json_slice(vhost));
+    json_put(o, "rabbitmq_definition_format", json_string(format));
+    json_put(o, "explanation", json_sprintf("Definitions of %s '%s'", kind, json_string_value(name)));
+    json_put(o, key, name);
+    /* The version in the file is only what product.version says. Queues with other defaults have an argument. */
+    json_put(o, QUEUE_DEFAULTS_MEMBER, json_string(queue_defaults_names[DEFAULTS_OF_3_13]));
+    return o;
+}
+
+static json_t *head_of_vhost(struct http *h, struct slice vhost)
+{
+    json_t *o = origin_of(h, "single_virtual_host", "virtual host", "original_vhost_name", json_slice(vhost));
     put_vhost(o, h, vhost);
     json_put(o, "parameters", json_array());
     json_put(o, "policies", json_array());
@@ -280,12 +277,7 @@ static void walk_head_list(struct http *h, const struct head_list *list, struct 
 static json_t *head_of_all(struct http *h)
 {
     static const char *const global[] = {"name", "value", NULL};
-    json_t *o = json_object();
-    json_put(o, "rabbit_version", json_string(h->params.version));
-    json_put(o, "rabbitmq_version", json_string(h->params.version));
-    json_put(o, "product_name", json_string(h->params.product));
-    json_put(o, "product_version", json_string(h->params.version));
-    put_origin(o, "cluster", "cluster", "original_cluster_name", cluster_name_json(h));
+    json_t *o = origin_of(h, "cluster", "cluster", "original_cluster_name", cluster_name_json(h));
     json_put(o, "users", json_array());
     json_put(o, "vhosts", json_array());
     json_put(o, "permissions", json_array());

@@ -51,12 +51,13 @@ static void search_queues(struct shard *s, void *arg)
         search->found = !search->needs_dead_letter_argument || has_dead_letter_argument(queue);
 }
 
-static bool stored_policies_name_destination(struct http *h, struct slice vhost)
+/* Returns true if the definition of a stored policy passes the test. */
+static bool any_stored(struct http *h, enum registry_kind kind, struct slice vhost, bool (*test)(const json_t *definition))
 {
-    json_t *existing = items_shown(h, REGISTRY_POLICY, vhost);
+    json_t *existing = items_shown(h, kind, vhost);
     bool found = false;
     for (size_t i = 0; i < json_array_size(existing) && !found; i++)
-        found = destinations_are_named_by(json_object_get(json_array_get(existing, i), "definition"));
+        found = test(json_object_get(json_array_get(existing, i), "definition"));
     json_decref(existing);
     return found;
 }
@@ -73,7 +74,8 @@ bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h)
     }
     for (void *at = json_object_iter(vhosts); at && !search.found; at = json_object_iter_next(vhosts, at)) {
         search.vhost = slice_of(json_object_iter_key(at), json_object_iter_key_len(at));
-        search.needs_dead_letter_argument = !json_is_true(json_object_iter_value(at)) && !stored_policies_name_destination(h, search.vhost);
+        search.needs_dead_letter_argument =
+            !json_is_true(json_object_iter_value(at)) && !any_stored(h, REGISTRY_POLICY, search.vhost, destinations_are_named_by);
         shard_call_any(node_shard(h->params.node, 0), search_queues, &search);
     }
     json_decref(vhosts);
@@ -89,9 +91,8 @@ static bool has_limit(const json_t *definition)
     return false;
 }
 
-static bool can_lose_messages(const json_t *policy)
+static bool can_lose_messages(const json_t *definition)
 {
-    const json_t *definition = json_object_get(policy, "definition");
     return has_limit(definition) || destinations_are_named_by(definition);
 }
 
@@ -102,26 +103,16 @@ static bool only_discards(const json_t *policy)
     return has_limit(definition) && !destinations_are_named_by(definition);
 }
 
-static bool has_stored_limits(struct http *h, enum registry_kind kind, struct slice vhost)
-{
-    json_t *existing = items_shown(h, kind, vhost);
-    bool found = false;
-    for (size_t i = 0; i < json_array_size(existing) && !found; i++)
-        found = can_lose_messages(json_array_get(existing, i));
-    json_decref(existing);
-    return found;
-}
-
 /* Returns true if the vhost has queues, and a new or stored policy can cost them messages. */
 static bool has_messages_at_risk(const struct policy_batch *b, struct http *h, struct slice vhost)
 {
     struct queue_search search = {.vhost = vhost};
     bool has_limits = false;
     for (size_t i = 0; i < b->count; i++)
-        has_limits |= slice_equal(b->updates[i].name.vhost, vhost) && can_lose_messages(b->updates[i].value);
+        has_limits |= slice_equal(b->updates[i].name.vhost, vhost) && can_lose_messages(json_object_get(b->updates[i].value, "definition"));
     shard_call_any(node_shard(h->params.node, 0), search_queues, &search);
-    return search.found && (has_limits || has_stored_limits(h, REGISTRY_POLICY, vhost) ||
-                            has_stored_limits(h, REGISTRY_OPERATOR_POLICY, vhost));
+    return search.found && (has_limits || any_stored(h, REGISTRY_POLICY, vhost, can_lose_messages) ||
+                            any_stored(h, REGISTRY_OPERATOR_POLICY, vhost, can_lose_messages));
 }
 
 json_t *policy_batch_list_changes(const struct policy_batch *b, struct http *h)
@@ -250,10 +241,8 @@ void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_c
         const struct item_update *u = &b->updates[i];
         result(arg, label_of(u), u->name.name, u->why.code ? &u->why : NULL);
     }
-    mem_free(b->updates);
-    json_decref(b->positions);
-    json_decref(b->refused_in);
-    *b = (struct policy_batch){0};
+    b->count = 0; /* The commits have taken over the values. */
+    policy_batch_close(b);
 }
 
 void policy_batch_refuse(struct policy_batch *b, const struct refusal *why, lanes_result *result, void *arg)
