@@ -59,7 +59,15 @@ def test_plan_and_apply(node, tmp_path):
     kit.wait_for("the limit", lambda: api.get("/queues/%2F/orders")["messages"] == 10)
     assert as_json(node, "plan", file)["changes"] == []
 
+    warrenctl(node, "set_policy", "fallback", "^orders$", '{"max-length": 4}', "--priority=-1")
+    said = warrenctl(node, "clear_policy", "short", "--dry-run")
+    assert "6 messages discarded (max-length)" in said and 'policy "short" -> "fallback"' in said, said
+    warrenctl(node, "set_operator_policy", "cap", "^orders$", '{"max-length": 50}')
+    assert 'operator policy "cap" -> (none)' in warrenctl(node, "clear_operator_policy", "cap", "--dry-run")
+    assert len(api.get("/policies")) == 2 and len(api.get("/operator-policies")) == 1
+
     write(file, queues=[queue("retry", x_message_ttl=1)])
+    assert "all messages discarded, 10 at present (deletion)" in warrenctl(node, "plan", file, "--prune", expect=CHANGES)
     assert "use warrenctl apply" in warrenctl(node, "import_definitions", file), "an import hides what it has not changed"
     write(file, queues=[queue("retry", x_max_priority=3), queue("new")])
     for command in ("plan", "apply"):

@@ -9,6 +9,7 @@ import time
 
 import kit
 import pytest
+from amqp_codec import Typed
 from http_api import Api
 
 EVERYTHING = {"configure": ".*", "write": ".*", "read": ".*"}
@@ -90,6 +91,19 @@ def test_fields_secrets_and_refusals(node):
     assert "no section" in api.post("/definitions", {"tags": [], "metadata": {}, "limits": {}}, 400).json["reason"]
 
 
+def test_an_export_doubles_no_binding(node):
+    """A binding is the one of its export, also if JSON lacks the types of its arguments"""
+    api = Api(node)
+    with kit.connected(node) as connection:
+        kit.declare(connection, "q")
+        for value in (Typed("x", b"\xff"), [Typed("T", 7)], None):
+            connection.call(1, "queue.bind", queue="q", exchange="amq.headers", arguments={"key": value})
+    exported = api.get("/definitions")
+    assert plan(api, exported, prune={})["changes"] == []
+    api.post("/definitions", exported, 204)
+    assert len(api.get("/definitions")["bindings"]) == 3
+
+
 def test_drift_and_prune(node):
     """What was added by hand is listed, and pruned within the scope; temporary objects and the caller's login stay"""
     api = Api(node)
@@ -132,6 +146,16 @@ def test_prune_spares_other_teams(node):
     assert plan(api, file)["unmanaged"] == [] and api.get("/queues") == []
 
 
+def test_prune_keeps_a_listed_auto_delete_exchange(node):
+    """An auto-delete exchange of the file is there after its last queue was pruned, and so are the bindings that lead to it"""
+    api = Api(node)
+    file = {"queues": [], "exchanges": [{"vhost": "/", "name": "brief", "type": "fanout", "auto_delete": True}],
+            "bindings": [{**binding("amq.topic", "brief"), "destination_type": "exchange"}]}
+    apply(api, {**file, "queues": [queue("last")], "bindings": [*file["bindings"], binding("brief", "last")]})
+    assert names(apply(api, file, prune={})["changes"]) == [("bindings", "brief"), ("queues", "last")]
+    assert plan(api, file, prune={})["changes"] == []
+
+
 def test_prune_of_a_queue_that_delayed_messages_wait_for(node):
     """The plan announces the messages that may wait in an exchange, and apply can then delete their queue"""
     api = Api(node)
@@ -169,6 +193,25 @@ def test_messages_go_only_as_announced(node):
         kit.wait_for("the limits apply", lambda: {name: depth(connection, name) for name in wanted} == wanted)
         told = api.post("/definitions", {"policies": [policy("cut", "^cut$", {"max-length": 4})]}).json
         assert told["discards"] == 6, "an import"
+
+
+def test_losses_that_come_later(node):
+    """A limit counts the messages that consumers can still return, and a plan says that a queue would stop keeping rejected ones"""
+    def losses(shown):
+        return [(each["cause"], each["count"], each["at_most"], each["fate"]) for each in shown["messages"]]
+
+    api = Api(node)
+    apply(api, {"queues": [queue("busy")]})
+    with kit.connected(node) as connection:
+        kit.publish(connection, "busy", [b"m"] * 10)
+        connection.call(1, "basic.consume", queue="busy")
+        kit.wait_for("the consumer holds all", lambda: depth(connection, "busy") == 0)
+        assert losses(apply(api, {"queues": [queue("busy", max_length=2)]}, 409)) == [("max-length", 8, True, "discarded")]
+        assert losses(apply(api, {"queues": [queue("busy", max_length_bytes=2)]}, 409)) == [("max-length-bytes", 10, True, "discarded")]
+    apply(api, {"policies": [policy("base", "^busy$", {"dead-letter-exchange": "amq.fanout"})]})
+    slow = policy("slow", "^busy$", {"delivery-rate": 5}, 1)
+    assert losses(plan(api, {"policies": [slow]})) == [("rejection", 0, False, "discarded")]
+    assert losses(plan(api, {"policies": [{**slow, "combine": True}]})) == []
 
 
 # --- Random pairs of files ---

@@ -138,11 +138,11 @@ def plan_import(api, document):
     return api.post(PLAN, {"definitions": document, "import": True})
 
 
-def consequences(call, document):
+def consequences(call, document, **options):
     """For the dry run of one change: what would follow for messages and queues. Returns None unless the user may plan."""
     call.api.is_dry_run = False     # A plan changes nothing.
     try:
-        plan = call.api.post(PLAN, {"definitions": document})
+        plan = call.api.post(PLAN, {"definitions": document, **options})
     except Refused as refused:
         if refused.status != 401:
             raise

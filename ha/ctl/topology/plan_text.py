@@ -49,6 +49,8 @@ def _queue(item: Json) -> str:
 def _messages(item: Json) -> str:
     if item["count"] == 0:
         return f"    {_queue(item)}: none now, but later ones can be {item['fate']} ({item['cause']})"
+    if item["cause"] == "deletion" and item["count"]:
+        return f"  ! {_queue(item)}: all messages {item['fate']}, {item['count']} at present (deletion)"
     count = "an unknown number of messages" if item["count"] is None else plural(item["count"], "message")
     return f"  ! {_queue(item)}: {'up to ' if item.get('at_most') and item['count'] else ''}{count} {item['fate']} ({item['cause']})"
 

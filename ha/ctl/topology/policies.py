@@ -31,6 +31,13 @@ def policy_rows(columns: tuple[str, ...], policies: list[dict]) -> Rows:
 def family(prefix, path, noun, noun_in_banner, default_to):
     """set_, clear_ and list_ of one kind of policy."""
     combining = [] if prefix else [("--combine", "add these keys to the policy that applies anyway, instead of replacing it")]
+    plural = "operator_policies" if prefix else "policies"
+
+    def document_of(policies: list[dict]) -> dict:
+        if not prefix:
+            return {"policies": policies}
+        return {"parameters": [{"vhost": policy["vhost"], "component": "operator_policy", "name": policy["name"], "value": policy}
+                               for policy in policies]}
 
     @command(f"set_{prefix}policy",
              f"[--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>]{'' if prefix else ' [--combine]'} <name> <pattern> "
@@ -60,10 +67,7 @@ def family(prefix, path, noun, noun_in_banner, default_to):
         if not call.has_vhost():
             raise no_such_vhost(call.vhost)
         write(call, path_of(path, call.vhost, name), body)
-        if not call.option("dry-run"):
-            return None
-        operator_policy = {"vhost": call.vhost, "component": "operator_policy", "name": name, "value": body}
-        return definitions.consequences(call, {"parameters": [operator_policy]} if prefix else {"policies": [body]})
+        return definitions.consequences(call, document_of([body])) if call.option("dry-run") else None
 
     clear_words = noun_in_banner.replace(" override", "")
 
@@ -71,8 +75,10 @@ def family(prefix, path, noun, noun_in_banner, default_to):
              banner=lambda call: f'Clearing {clear_words} "{call.words[0]}" on vhost "{call.vhost}" ...')
     def clear_policy(call):
         clear(call, path_of(path, call.vhost, call.words[0]))
-
-    plural = "operator_policies" if prefix else "policies"
+        if not call.option("dry-run"):
+            return None
+        others = [policy for policy in call.api.get(path_of(path, call.vhost)) if policy["name"] != call.words[0]]
+        return definitions.consequences(call, document_of(others), prune={"vhosts": [call.vhost], "kinds": [plural]})
 
     @command(f"list_{plural}", "[--vhost <vhost>] [--no-table-headers] [--timeout <timeout>]",
              "Lists operator policy overrides for a virtual host" if prefix else "Lists all policies in a virtual host",

@@ -12,9 +12,9 @@ enum { NAMED_QUEUES_MAX = 500 /* queues_here() takes this many IDs. For more, th
 
 /* --- Limits --- */
 
-enum cause { DELETION, MAX_LENGTH, MAX_BYTES, MESSAGE_TTL, EXPIRES, DELIVERY_LIMIT, MAX_AGE, COMPACTION, CAUSES };
-static const char *const cause_names[CAUSES] = {"deletion", "max-length",     "max-length-bytes", "message-ttl",
-                                                "expires",  "delivery-limit", "max-age",          "compaction"};
+enum cause { DELETION, MAX_LENGTH, MAX_BYTES, MESSAGE_TTL, EXPIRES, DELIVERY_LIMIT, REJECTION, MAX_AGE, COMPACTION, CAUSES };
+static const char *const cause_names[CAUSES] = {"deletion",       "max-length", "max-length-bytes", "message-ttl", "expires",
+                                                "delivery-limit", "rejection",  "max-age",          "compaction"};
 
 /* What removes messages from one queue. */
 struct limits {
@@ -44,6 +44,7 @@ static struct limits limits_of(const struct topology *t, const struct queue_reco
     l.values[MESSAGE_TTL] = (uint64_t)s->message_ttl_ms;
     l.values[EXPIRES] = (uint64_t)s->expires_ms;
     l.values[DELIVERY_LIMIT] = (uint64_t)s->delivery_limit;
+    l.values[REJECTION] = 0;
     return l;
 }
 
@@ -83,7 +84,7 @@ static bool is_stricter(const struct limits *before, const struct limits *after,
 
 static void index_counts(void *by_queue, json_t *queues)
 {
-    static const char *const members[] = {"messages", "messages_ready", "message_bytes_ready", "consumers", NULL};
+    static const char *const members[] = {"messages", "messages_ready", "message_bytes", "consumers", NULL};
     const json_t *o;
     for (size_t i = 0; (o = json_array_get(queues, i)); i++)
         definition_map_set(by_queue, &(struct definition){DEFINITION_QUEUE, json_text(o, "vhost"), json_text(o, "name")},
@@ -105,20 +106,22 @@ static json_t *ask_leaders(struct request *r, const json_t *ids)
     return counts.self;
 }
 
-/* Returns how many of its present messages the queue can lose. A TTL applies only to the messages that arrive under it. */
+/* Returns how many of its present messages the queue can lose. A TTL applies only to the messages that arrive under it.
+ * A length limit also takes unacknowledged and delayed messages, once they are ready again. */
 static uint64_t count_affected(const json_t *counts, const struct limits *before, const struct limits *after, enum cause cause)
 {
-    uint64_t all = json_get_u64(counts, "messages"), ready = json_get_u64(counts, "messages_ready"), limit = after->values[cause];
+    uint64_t all = json_get_u64(counts, "messages"), limit = after->values[cause];
     switch (cause) {
     case MAX_LENGTH:
-        return ready > limit ? ready - limit : 0;
+        return all > limit ? all - limit : 0;
     case MAX_BYTES:
-        return after->settings.is_log || json_get_u64(counts, "message_bytes_ready") > limit ? ready : 0;
+        return after->settings.is_log || json_get_u64(counts, "message_bytes") > limit ? all : 0;
     case MESSAGE_TTL:
         return before->values[cause] != UINT64_MAX && keeps_dead_letters(before, cause) && !keeps_dead_letters(after, cause) ? all : 0;
     case EXPIRES:
         return json_get_u64(counts, "consumers") ? 0 : all;
     case DELIVERY_LIMIT:
+    case REJECTION:
         return 0;
     default:
         return all;
@@ -147,6 +150,7 @@ static void list_losses(struct plan *p, uint64_t id, const json_t *all_counts)
     struct definition d = {DEFINITION_QUEUE, queue->vhost, queue->name};
     const json_t *counts = definition_map_get(all_counts, &d);
     uint64_t left = json_get_u64(counts, "messages"); /* Two limits cannot discard the same message. */
+    bool are_all_ready = left == json_get_u64(counts, "messages_ready");
     for (enum cause cause = 0; cause < CAUSES; cause++) {
         if (!is_stricter(&before, &after, cause)) continue;
         uint64_t count = count_affected(counts, &before, &after, cause);
@@ -157,7 +161,7 @@ static void list_losses(struct plan *p, uint64_t id, const json_t *all_counts)
         bool is_unsure = is_kept && count &&
                          (targets_may_drop(new, new, d.vhost, &after.settings) || targets_may_drop(old, new, d.vhost, &after.settings));
         if (!is_kept || is_unsure) left -= count;
-        bool is_exact = !count || (!is_unsure && (cause == DELETION || cause == MAX_LENGTH));
+        bool is_exact = !count || (!is_unsure && (cause == DELETION || (cause == MAX_LENGTH && are_all_ready)));
         add_loss(p, &d, cause, counts ? json_number(count) : json_null(), !is_exact, !is_kept || is_unsure);
     }
 }

@@ -504,7 +504,14 @@ static void import_binding(struct import *i, const json_t *o)
                                         .to_exchange = to_exchange,
                                         .routing_key = key,
                                         .arguments = buf_slice(&arguments)}};
-    submit(i, "binding of", source, vhost_of(i, o), &change, arguments);
+    /* JSON has no decimals, for example, so binding what was exported could add a second binding. */
+    struct definition d = {DEFINITION_BINDING, vhost_of(i, o), source, destination, to_exchange, key, buf_slice(&arguments)};
+    if (arguments.size && definition_map_get(i->plan->bound, &d)) {
+        if (i->rehearsal) rehearsal_mention(i->rehearsal, &d, MENTION_LISTED);
+        buf_close(&arguments);
+    } else {
+        submit(i, "binding of", source, d.vhost, &change, arguments);
+    }
 }
 
 /* --- the whole --- */
@@ -679,6 +686,11 @@ static void import_later_stages(struct import *i, const json_t *file)
     import_stage(i, file, STAGE_OTHER_OBJECTS);
     import_stage(i, file, STAGE_SHOVELS);
     prune_carry_out(i->plan, told, i);
+    if (i->plan->declares_again) {
+        import_stage(i, file, STAGE_DESTINATIONS);
+        import_stage(i, file, STAGE_LATE_BINDINGS);
+        import_stage(i, file, STAGE_OTHER_OBJECTS);
+    }
     destinations_close(&i->destinations);
 }
 
@@ -764,9 +776,14 @@ static void go_through(struct import *i)
 
 void import_rehearse(struct plan *p)
 {
-    p->rehearsal = rehearsal_open(p->request);
+    if (!p->rehearsal) p->rehearsal = rehearsal_open(p->request);
     struct import i = {p, p->request, p->vhost, .rehearsal = p->rehearsal};
     const json_t *o;
+    struct definition d;
+    bool has_bindings = json_array_size(json_object_get(p->file, "bindings"));
+    json_object_clear(p->bound);
+    for (uint64_t cursor = 0; has_bindings && inventory_next(rehearsal_after(p->rehearsal), DEFINITION_BINDING, &cursor, &d);)
+        if (d.arguments.size && (!p->vhost.data || slice_equal(d.vhost, p->vhost))) definition_map_set(p->bound, &d, json_true());
     go_through(&i);
     if (p->vhost.data) compare_vhost(&i, p->vhost, p->file);
     for (size_t k = 0; !p->vhost.data && (o = json_array_get(json_object_get(p->file, "vhosts"), k)); k++)

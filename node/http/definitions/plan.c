@@ -15,6 +15,7 @@ void import_plan_open(struct plan *p)
     for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) json_put(p->shown, lists[i], json_array());
     p->new_arguments = json_array();
     p->discarding = json_object();
+    p->bound = json_object();
 }
 
 void import_plan_close(struct plan *p)
@@ -24,6 +25,7 @@ void import_plan_close(struct plan *p)
     json_decref(p->shown);
     json_decref(p->new_arguments);
     json_decref(p->discarding);
+    json_decref(p->bound);
     mem_free(p->deletions);
     buf_close(&p->reasons);
 }

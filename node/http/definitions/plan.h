@@ -25,9 +25,11 @@ struct plan {
     struct rehearsal *rehearsal;  /* NULL before import_rehearse(), and when it is no longer needed */
     bool changes_settings;        /* Existing queues may get other settings, or be deleted. */
     json_t *new_arguments;        /* the file's entries of the queues whose arguments change */
+    json_t *bound;                /* the set of the existing bindings that have arguments, as an export shows them */
     struct definition *deletions; /* in their order; they borrow from rehearsal_before() */
     size_t deletion_count, deletion_capacity;
-    json_t *discarding; /* the set of the definitions that would discard messages */
+    bool declares_again; /* The deletions take the last binding from an auto-delete exchange that the file has. */
+    json_t *discarding;  /* the set of the definitions that would discard messages */
     struct import_steps steps;
 
     /* The refusals of the rehearsal, or later those of the import */
@@ -53,7 +55,7 @@ json_t *plan_compare(const json_t *from, const json_t *to);
 
 /* --- definitions_import.c --- */
 
-/* Opens the rehearsal, and tries the file in it. Lists what is "refused", "left_out" and "kept". */
+/* Opens the rehearsal unless it is open, and tries the file in it. Lists what is "refused", "left_out" and "kept". */
 void import_rehearse(struct plan *p);
 /* Fills `steps`, or counts a refusal if no order is safe. */
 void import_choose_steps(struct plan *p);

@@ -160,6 +160,9 @@ void prune_rehearse(struct plan *p)
     struct definition d;
     for (size_t i = 0; p->prune && i < DEFINITION_KINDS; i++)
         for (uint64_t cursor = 0; inventory_next(rehearsal_before(p->rehearsal), deletion_order[i], &cursor, &d);) rehearse_deletion(p, &d);
+    for (uint64_t cursor = 0; p->deletion_count && inventory_next(rehearsal_before(p->rehearsal), DEFINITION_EXCHANGE, &cursor, &d);)
+        p->declares_again |= !topology_exchange(after, d.vhost, d.name) && rehearsal_mention_of(p->rehearsal, &d);
+    if (p->declares_again && !p->refused) import_rehearse(p);
     for (unsigned kind = 0; kind < DEFINITION_KINDS; kind++) {
         for (uint64_t cursor = 0; inventory_next(after, kind, &cursor, &d);) {
             if (!is_unmanaged(p, &d)) continue;
