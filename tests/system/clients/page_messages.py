@@ -15,6 +15,7 @@ from page_views import run, texts
 
 MOVE, GET, PUBLISH = "Move messages to another queue", "Get messages", "Publish message"
 REPLAY, IMPORT, SHOVEL = "Replay messages", "Import definitions", "Add a new shovel"
+POLICY = "Add / update a policy"
 # Keeps the files that the page hands to the browser.
 KEEP_FILES = """
     window.files = [];
@@ -180,6 +181,16 @@ def importing(tour):
     assert api("queues/sales/small")["arguments"]["x-max-length"] == 7 and "monitoring" in api("users/guest")["tags"]
 
 
+def combining(tour):
+    """A rate limit from the form keeps the dead-letter exchange of another policy, and the queue names both sources."""
+    api("policies/sales/base", "PUT", {"pattern": "^orders$", "definition": {"dead-letter-exchange": "amq.fanout"}})
+    open_form(tour, "#/admin/policies?vhost=sales", POLICY)
+    script(tour, "probe.form(given[0]).querySelector('[name=combine]').click()", POLICY)
+    assert not submit(tour, POLICY, name="slow", pattern="^orders$", definition="delivery-rate=5")["errors"]
+    visit(tour, "#/queues/sales/orders")
+    tour.shows("delivery-rate: 5 (policy slow)", "dead-letter-exchange: amq.fanout (policy base)")
+
+
 def refusals():
     """Yields requests whose errors have Erlang's syntax in RabbitMQ, each with a text that has to remain."""
     for arguments, text in (({"x-max-length": "a"}, "whole number"), ({"x-max-length": -1}, "negative"), ({"x-expires": 0}, "too small"),
@@ -260,7 +271,7 @@ def everything(tour):
     for step in publishing, getting, moving, replaying, shoveling:
         step(tour)
     log_in_as(tour, "guest")
-    for step in counting, importing, errors:
+    for step in counting, importing, combining, errors:
         step(tour)
 
 
