@@ -128,12 +128,16 @@ static void the_head_timestamp_lasts_until_the_ack(void **state)
 
 static void a_head_that_is_paged_out_has_its_timestamp(void **state)
 {
-    enum { MESSAGES = 20000 };
+    enum { MESSAGES = 20000, TAKEN = 8192 /* whole pages, and more than a checkpoint leaves in memory */ };
     struct bench *b = *state;
     b->unchecked = true;
     declare(b, 1);
-    for (unsigned i = 0; i < MESSAGES; i++) publish_stamped(b, i ? 12 : 11);
+    for (unsigned i = 0; i < MESSAGES; i++) publish_stamped(b, i == TAKEN ? 11 : 12);
     restart(b);
+    for (uint64_t i = 0; i < TAKEN; i++) {
+        get(b, 1, 1);
+        ack(b, 1, i + 1);
+    }
     queue_machine_head_timestamp(b->queues, 1);
     bench_run_reads(b);
     assert_int_equal(queue_machine_head_timestamp(b->queues, 1), 11);
