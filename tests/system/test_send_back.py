@@ -11,7 +11,8 @@ from auth_kit import make_limited_user
 from ctl_kit import WARRENCTL, Ctl
 from http_api import Api
 from program_kit import browse
-from queue_kit import ready, reject, wait_ready
+from queue_kit import fill, ready, reject, wait_ready
+from resource_kit import set_alarm, set_quota, wait_for_quota
 
 DEAD_LETTERS = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
 ACTIONS = "/queues/%2F/dead/actions"
@@ -162,6 +163,26 @@ def test_replace():
         assert [after[key] for key in ("properties", "routing_key")] == [before[key] for key in ("properties", "routing_key")]
         with kit.connected(node) as connection:
             assert drain(connection, "work", 1) == [body], "the new body"
+
+
+def test_replace_while_blocked():
+    """While an alarm or a quota blocks publishers, a body can shrink but not grow"""
+    with kit.cluster(nodes=1) as cluster:
+        node, file = cluster.node(1), cluster.dir / "body"
+        ctl = Ctl(node.http_port)
+        fill(node, "dead", [b"poison"])
+
+        def replace(body, **outcome):
+            file.write_bytes(body)
+            ctl("replace_message", "dead", *ctl.column("id", "--queue", "dead", "--state", "ready"), file, **outcome)
+        set_alarm(node, True)
+        replace(b"a longer body", code=65, says="blocks publishers")
+        set_alarm(node, False)
+        set_quota(node, 1)
+        wait_for_quota(node)
+        replace(b"a longer body", code=65, says="blocks publishers")
+        replace(b"cured")
+        ctl.wait_for(["cured"], "--queue", "dead", "--state", "ready")
 
 
 @pytest.mark.limit(180)

@@ -26,6 +26,7 @@ RESULTS = {
     "no_target": "queue '{to}' does not exist, or is the same queue",
     "not_permitted": "you have no write permission on queue '{to}'",
     "other_user_id": "its user_id names another user, so you need the impersonator tag",
+    "blocked": "the new body is larger, and an alarm or the vhost's quota blocks publishers; run warrenctl doctor",
     "invalid_body": "it is an AMQP 1.0 message without a data section; the new body must be an encoded section of the same kind",
 }
 STAYED = {

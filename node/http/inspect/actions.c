@@ -15,6 +15,7 @@
 #include "node/queue/leader/leader.h"
 #include "node/queue/leader/move.h"
 #include "node/queue/machine/take.h"
+#include "node/queue/port/quota.h"
 #include "router/members.h"
 
 enum { REPLACEMENT_BYTES_MAX = 16 << 20 /* of a new body */ };
@@ -24,10 +25,17 @@ enum { REPLACEMENT_BYTES_MAX = 16 << 20 /* of a new body */ };
 struct taking {
     uint32_t group;
     struct command_take command;
-    bool is_proposed;
+    bool grows; /* The replacement is larger than the message. */
+    bool is_proposed, is_blocked;
     uint64_t announce_ms;
     json_t *results;
 };
+
+static bool blocks_publishers(struct shard *s, uint64_t queue)
+{
+    const struct queue_record *q = topology_queue_by_id(broker_topology(shard_broker(s)), queue);
+    return alarm_reason(s) || (q && quota_blocks_vhost(shard_broker(s), q->vhost));
+}
 
 static enum work_state take_step(struct shard *s, void *arg, bool stops)
 {
@@ -37,6 +45,8 @@ static enum work_state take_step(struct shard *s, void *arg, bool stops)
     (void)stops;
     if (!h) return WORK_OVER;
     if (!t->is_proposed) {
+        t->is_blocked = t->grows && blocks_publishers(s, t->command.queue);
+        if (t->is_blocked) return WORK_OVER;
         bool moves = t->command.messages[0].target != 0;
         if (moves && !broker_announce_forwarding(shard_broker(s), t->group, &t->announce_ms)) return WORK_WAITS;
         command_take_encode(host_system_writer(h), &t->command);
@@ -52,7 +62,7 @@ static enum work_state take_step(struct shard *s, void *arg, bool stops)
 }
 
 /* Encodes the task's message with its new body. Returns the result if that fails, and otherwise NULL. */
-static const char *compose_replacement(struct scan *scan, const json_t *task, struct buf *out)
+static const char *compose_replacement(struct scan *scan, const json_t *task, struct buf *out, bool *grows)
 {
     struct browsed_message m;
     struct content content;
@@ -61,6 +71,7 @@ static const char *compose_replacement(struct scan *scan, const json_t *task, st
         return "unavailable";
     bool is_valid = base64_decode(&body, text_at(task, "body")) &&
                     amqp10_envelope_put_for_body(&envelope, content.envelope, content.body, buf_slice(&body));
+    *grows = body.size > content.body.size;
     content.body = buf_slice(&body);
     content.envelope = buf_slice(&envelope);
     content_encode(out, &content);
@@ -85,12 +96,13 @@ json_t *take_here(struct http *h, const json_t *task)
     if (json_object_get(task, "body")) {
         struct scan scan;
         if (!scan_open(&scan, h, task)) return NULL;
-        obstacle = compose_replacement(&scan, task, &replacement);
+        obstacle = compose_replacement(&scan, task, &replacement, &t.grows);
         json_decref(scan_close(&scan, json_null()));
         c->replacement = buf_slice(&replacement);
     }
     if (!obstacle) work_on_group(h, t.group, take_step, &t);
     buf_close(&replacement);
+    if (t.is_blocked) obstacle = "blocked";
     if (obstacle) return json_pack("{s:[s]}", "results", obstacle);
     return t.is_proposed ? json_pack("{s:o?}", "results", t.results) : NULL;
 }

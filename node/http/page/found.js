@@ -21,6 +21,7 @@ const FAILURES = {
     no_target: "The destination queue does not exist, or the message is already in it.",
     not_permitted: "You have no write permission on the destination queue.",
     other_user_id: "The user_id of this message names another user, so you need the impersonator tag.",
+    blocked: "The new body is larger, and an alarm or the vhost's quota blocks publishers.",
     invalid_body: "This AMQP 1.0 message has no data section. The new body must be an encoded section of the same kind.",
 };
 
