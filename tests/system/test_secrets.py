@@ -83,6 +83,7 @@ def test_token_as_user_name(node):
 def test_warrenctl_repeats_no_secret():
     """Neither a usage error nor a banner has the secrets of the command line"""
     for words in (("add_user", "ann", MARK, "more"), ("encode", "value", MARK, "more"), ("status", "--password", MARK, "more"),
+                  ("eval", 'rabbit_access_control:check_user_pass_login(<<"ann">>,', f'<<"{MARK}">>).'),
                   ("status", f"--token={MARK}", "more"), ("status", "--url", f"http://ann:{MARK}@127.0.0.1:1", "more")):
         said = run_warrenctl(*words, code=USAGE)
         assert "Arguments given" in said and MARK not in said, said

@@ -27,6 +27,7 @@ def without_password(address: str) -> str:
 def shown_arguments(words: list[str], name: str, usage: str) -> str:
     """Returns a command line without its secrets. In a wrong one, any word may be the secret that the command takes."""
     takes_secret = re.search(rf"(?<![\w-])[\[<]+\w*{SECRET_END}[\]>]", re.sub(r"--[\w-]+ <\w+>", "", usage)) is not None
+    takes_secret |= name == "eval"    # Puppet checks passwords with it.
     shown: list[str] = []
     for before, word in zip(["", *words], words):
         option, equals, _ = word.partition("=")
