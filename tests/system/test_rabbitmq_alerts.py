@@ -117,6 +117,7 @@ def test_faults_fire():
             for _ in range(DESCRIPTOR_LIMIT):
                 idle.enter_context(socket.create_connection(("127.0.0.1", first.amqp_port), kit.PATIENCE))
             expect("descriptors high", "descriptor alarm")
+            assert first.get("/api/health/checks/below-node-connection-limit")[0] == 503, "the node refuses clients"
         set_watermark(third, 1)
         third.change("PUT", "/api/this-node/limits", body={"disk_free_limit": {"absolute": 1 << 50}})
         expect("memory high", "memory alarm", "disk alarm")

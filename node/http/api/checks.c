@@ -12,6 +12,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/process.h"
 #include "node/http/stats/totals.h"
+#include "node/runtime/shard/descriptors.h"
 #include "node/system/net/net.h"
 #include "router/members.h"
 
@@ -141,10 +142,10 @@ void api_check_connection_limit(struct request *r, struct answer *a)
 {
     struct totals t;
     totals_gather(r->http, &t);
-    uint64_t limit = process_files_max();
+    uint64_t limit = descriptors_client_limit();
     json_t *details = json_pack("{s:I, s:I}", "current", (json_int_t)t.connections, "limit", (json_int_t)limit);
     if (!caller_monitors(r)) json_object_del(details, "current"); /* It counts the connections of all vhosts. */
-    if (t.connections < limit) {
+    if (process_open_files() < limit) { /* Files and peers take descriptors too, so the connections never reach it. */
         json_put(details, "status", json_string("ok"));
         answer_json(a, details);
     } else {

@@ -23,6 +23,7 @@
 #include "node/http/stats/totals.h"
 #include "node/queue/port/alarms.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/runtime/shard/descriptors.h"
 #include "router/members.h"
 
 static void put_alarms(struct shard *s, void *arg)
@@ -48,7 +49,7 @@ static void put_machine(json_t *o, struct node *node)
     struct rusage usage = {0};
     getrusage(RUSAGE_SELF, &usage);
     json_put(o, "disk_stalled", json_boolean(node_disk_hangs_any(node)));
-    uint64_t files = process_open_files(), files_max = process_files_max();
+    uint64_t files = process_open_files(), files_max = descriptors_client_limit();
     json_put(o, "fd_total", json_number(files_max));
     json_put(o, "fd_used", json_number(files));
     json_put(o, "mem_used", json_number(process_resident_bytes()));
@@ -109,9 +110,9 @@ static void put_storage(json_t *o, const struct totals *t)
 static void put_totals(json_t *o, const struct totals *t)
 {
     json_put(o, "sockets_used", json_number(t->connections));
-    json_put(o, "sockets_total", json_number(process_files_max()));
+    json_put(o, "sockets_total", json_number(descriptors_client_limit()));
     json_put(o, "proc_used", json_number(t->connections + t->channels));
-    json_put(o, "proc_total", json_number(process_files_max()));
+    json_put(o, "proc_total", json_number(descriptors_client_limit()));
     json_put(o, "log_bytes", json_number(t->log_bytes));
     json_put(o, "segment_bytes", json_number(t->stores.disk_bytes));
     json_put(o, "groups_led", json_number(t->groups_led));

@@ -11,6 +11,7 @@
 #include "node/http/stats/process.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
+#include "node/runtime/shard/descriptors.h"
 
 bool scrape_identity(struct scrape *s, struct exposition *detailed)
 {
@@ -245,14 +246,14 @@ static void expose_limits(struct exposition *e, struct http *h)
 {
     const struct node_settings *settings = node_settings(h->params.node);
     uint64_t up_ms = node_uptime_ms(h->params.node);
-    expose(e, "process_max_fds", "gauge", "Open file descriptors limit", process_files_max());
-    expose(e, "process_max_tcp_sockets", "gauge", "Open TCP sockets limit", process_files_max());
+    expose(e, "process_max_fds", "gauge", "Open file descriptors limit", descriptors_client_limit());
+    expose(e, "process_max_tcp_sockets", "gauge", "Open TCP sockets limit", descriptors_client_limit());
     expose(e, "resident_memory_limit_bytes", "gauge", "Memory high watermark in bytes",
            node_limit_any(h->params.node, NODE_LIMIT_MEMORY));
     expose(e, "disk_space_available_limit_bytes", "gauge", "Free disk space low watermark in bytes",
            node_limit_any(h->params.node, NODE_LIMIT_DISK));
     expose(e, "erlang_processes_limit", "gauge", "Open file descriptors limit; Warren has no Erlang process limit",
-           process_files_max());
+           descriptors_client_limit());
     expose(e, "erlang_scheduler_run_queue", "gauge", "Always 0: Warren has no Erlang scheduler", 0);
     expose(e, "erlang_net_ticktime_seconds", "gauge",
            "Seconds from losing the connections to a node until it is declared failed (cluster.node_timeout_ms)",
@@ -267,7 +268,7 @@ static void expose_alarms(struct exposition *e, const struct totals *t)
     expose(e, "alarms_memory_used_watermark", "gauge", "is 1 if VM memory watermark alarm is in effect",
            t->memory_alarm);
     expose(e, "alarms_file_descriptor_limit", "gauge", "is 1 if file descriptor limit alarm is in effect",
-           process_open_files() >= process_files_max());
+           process_open_files() >= descriptors_client_limit());
 }
 
 bool scrape_node(struct scrape *s, struct exposition *e)

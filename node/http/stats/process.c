@@ -6,8 +6,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "node/runtime/shard/descriptors.h"
-
 uint64_t process_open_files(void)
 {
     struct stat folder; /* Linux 6.2 and newer tell the number as its size, which spares the list */
@@ -18,11 +16,6 @@ uint64_t process_open_files(void)
     while (readdir(d)) count++;
     closedir(d);
     return count > 3 ? count - 3 : 0; /* ".", "..", and the folder's own */
-}
-
-uint64_t process_files_max(void)
-{
-    return descriptors_client_limit();
 }
 
 uint64_t disk_free_bytes(const char *path)

@@ -5,8 +5,6 @@
 #include <stdint.h>
 
 uint64_t process_open_files(void);
-/* Omits the reserve, so that a monitor which compares the two numbers warns before clients are refused. */
-uint64_t process_files_max(void);
 uint64_t disk_free_bytes(const char *path);
 
 #endif
