@@ -13,9 +13,13 @@ groups:
         annotations:
           summary: 'No node of the job {{ $labels.job }} answers Prometheus'
           description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'
-      # This rule overlaps many of the others. Its severity is the finding's.
+      # It leaves out the kinds that have a rule of their own below. Its severity is the finding's.
       - alert: WarrenFinding
-        expr: max by (job, namespace, kind, severity) (warren_findings) > 0
+        expr: >-
+          max by (job, namespace, kind, severity) (warren_findings{
+          kind!~"lost_majority|no_leader|node_down|degraded|clients_paused|disk_alarm|memory_alarm|disk_stalled|certificate_expires",
+          kind!~"damaged_data|no_good_copy|diverged_replica|last_copy_set_aside|scrub_overdue|parked_messages|parking_blocked",
+          kind!~"site_refuses_clients|standby_(behind|problem)|archive_(behind|failing)|link_(down|missing|undeliverable|behind)"}) > 0
         for: 2m
         annotations:
           summary: 'The cluster of the job {{ $labels.job }} has the finding {{ $labels.kind }}'
@@ -227,8 +231,9 @@ groups:
         annotations:
           summary: 'Confirmed publishes have been dropped as duplicates for 30 minutes'
           description: 'Run warrenctl list_queues name discarded_by_reason to find the queues. Check whether a producer has reset its sequence or reuses deduplication keys. See docs/use/deduplication.md'
+      # The finding spares short-lived certificates that are renewed in time.
       - alert: WarrenCertificateEnds
-        expr: warren_certificate_not_after_seconds - time() < 14 * 86400
+        expr: warren_certificate_not_after_seconds - time() < 14 * 86400 and on (instance) warren_findings{kind="certificate_expires"} > 0
         labels: {severity: warning}
         annotations:
           summary: 'The certificate of {{ $labels.address }} ({{ $labels.protocol }}) on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'

@@ -82,16 +82,17 @@ tests:
         alertname: WarrenCutoverPaused
         exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'A cut-over has kept its clients out of both brokers for a minute', description: 'Run warrenctl migrate status. Repeat warrenctl migrate cutover if it no longer runs, or add --abort. See docs/operate/migration.md#if-it-is-interrupted'}}]
       - {eval_time: 5m, alertname: WarrenCutoverPaused}
-  - name: a finding that two nodes see is one alert, and a short one is none
+  - name: a finding that two nodes see is one alert; a short one, and one with a rule of its own, are none
     interval: 1m
     input_series:
-      - {series: 'warren_findings{job="w",instance="a",kind="link_down",severity="warning"}', values: '0 1 0 1x4 0'}
-      - {series: 'warren_findings{job="w",instance="b",kind="link_down",severity="warning"}', values: '0 0 0 1x4 0'}
+      - {series: 'warren_findings{job="w",instance="a",kind="hung_consumer",severity="warning"}', values: '0 1 0 1x4 0'}
+      - {series: 'warren_findings{job="w",instance="b",kind="hung_consumer",severity="warning"}', values: '0 0 0 1x4 0'}
+      - {series: 'warren_findings{job="w",instance="b",kind="link_down",severity="warning"}', values: '1x9'}
     alert_rule_test:
       - {eval_time: 3m, alertname: WarrenFinding}
       - eval_time: 6m
         alertname: WarrenFinding
-        exp_alerts: [{exp_labels: {job: w, kind: link_down, severity: warning}, exp_annotations: {summary: 'The cluster of the job w has the finding link_down', description: 'Run warrenctl doctor for the object, the cause and the remedy. See docs/reference/monitoring.md#findings'}}]
+        exp_alerts: [{exp_labels: {job: w, kind: hung_consumer, severity: warning}, exp_annotations: {summary: 'The cluster of the job w has the finding hung_consumer', description: 'Run warrenctl doctor for the object, the cause and the remedy. See docs/reference/monitoring.md#findings'}}]
       - {eval_time: 8m, alertname: WarrenFinding}
   - name: transactions stay open for ten minutes
     interval: 1m
@@ -164,6 +165,8 @@ tests:
       - {series: 'warren_downstream_up{instance="a",exchange="x",downstream="south"}', values: '0x30'}
       - {series: 'warren_downstream_messages{instance="a",exchange="x",downstream="south"}', values: '0x9 5x20'}
       - {series: 'warren_certificate_not_after_seconds{instance="a",protocol="https",address="p"}', values: '1209900x30'}
+      - {series: 'warren_findings{instance="a",kind="certificate_expires"}', values: '1x30'}
+      - {series: 'warren_certificate_not_after_seconds{instance="short-lived",protocol="https",address="p"}', values: '86400x30'}
       - {series: 'rabbitmq_disk_space_available_bytes{instance="a"}', values: '1000-10x30'}
       - {series: 'warren_disk_stalled{instance="a"}', values: '0x9 1x20'}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="a"}', values: '50x30'}

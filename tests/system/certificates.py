@@ -4,6 +4,7 @@ import pathlib
 import shutil
 import ssl
 import subprocess
+import time
 
 import kit
 
@@ -28,6 +29,18 @@ class Authority:
         for path in paths:
             (made / path.suffix[1:]).replace(path)
         return paths
+
+    def issue_aged(self, name):
+        """Like issue(), but the certificate is a year old, and has between three and four days left."""
+        certificate, key = self.issue(name)
+        made = self.directory / "made"
+        (made / "index").write_text("")
+        (made / "ca.conf").write_text(f"[ca]\ndefault_ca=own\n[own]\ndatabase={made}/index\nnew_certs_dir={made}\nrand_serial=yes\n"
+                                      "default_md=sha256\npolicy=any\n[any]\ncommonName=supplied\n")
+        start, end = (time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + days * 86400)) for days in (-365, 3.5))
+        openssl("ca", "-batch", "-notext", "-config", made / "ca.conf", "-cert", self.file, "-keyfile", self.key, "-in", made / "request",
+                "-startdate", start, "-enddate", end, "-extfile", made / "extensions", "-out", certificate)
+        return certificate, key
 
     def context(self, certificate=None, version=None):
         """What a client needs to trust this authority; `certificate` is a pair of issue()."""

@@ -45,7 +45,7 @@ def test_their_figures_exist():
     """Each figure of the rules is in /metrics of a node with TLS and a link; members that are away are counted"""
     folder, base = pathlib.Path(os.environ["TMPDIR"]), free_base_port()
     authority = Authority(folder)
-    certificate, key = authority.issue("server")
+    certificate, key = authority.issue_aged("server")
     settings = {"listeners.ssl.default": f"127.0.0.1:{base // 10}{{node}}", "ssl_options.cacertfile": authority.file,
                 "ssl_options.certfile": certificate, "ssl_options.keyfile": key, "node.zone": "z{node}"}
     with kit.cluster(nodes=3, settings={name: str(value) for name, value in settings.items()}) as made:

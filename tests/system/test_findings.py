@@ -133,7 +133,9 @@ def test_applications(cluster):
         wait_for_kind(other, "dead_letters_wait", "?patience=1", "feeder")
 
         kit.publish(client, "misspelt", [b"lost"], exchange="amq.topic", mandatory=False)
-        assert wait_for_kind(other, "unroutable")["object"] == {"type": "exchange", "name": "amq.topic", "vhost": "/"}
+        unroutable = wait_for_kind(other, "unroutable")
+        assert unroutable["object"] == {"type": "exchange", "name": "amq.topic", "vhost": "/"}
+        assert "\tguest\t/\t1\n" in run_command(other, unroutable), "the publisher's channel"
 
         kit.publish(client, "batch", messages(10))
         set_quota(node, 1000)
@@ -167,7 +169,7 @@ def test_nodes(tmp_path):
         wait_for_end(node, "maintenance")
 
         kit.terminate(third)
-        assert "stopped in order" in wait_for_kind(node, "node_down", "?patience=0")["cause"]
+        assert "stopped gracefully" in wait_for_kind(node, "node_down", "?patience=0")["cause"]
         assert listed(node) == []
         authority, config = Authority(tmp_path, days=90), tmp_path / "tls.conf"
         files = zip(("cacertfile", "certfile", "keyfile"), (authority.file, *authority.issue("node", days=90)))
@@ -199,13 +201,15 @@ def test_nodes(tmp_path):
 def test_links_and_certificates(tmp_path):
     """A wrong password, a misspelt upstream, a paused cut-over and an expiring certificate are found"""
     authority = Authority(tmp_path)
-    certificate, key = authority.issue("server", days=3)
+    certificate, key = authority.issue_aged("server")
     settings = {"listeners.ssl.default": f"127.0.0.1:{free_base_port()}", "ssl_options.cacertfile": str(authority.file),
                 "ssl_options.certfile": str(certificate), "ssl_options.keyfile": str(key)}
     with kit.cluster(nodes=1, settings=settings) as cluster:
         node, api = cluster.nodes[0], Api(cluster.nodes[0])
         expiring = wait_for_kind(node, "certificate_expires")
         assert "expires on" in expiring["cause"] and expiring["command"] == f"warrenctl -n {node.name} certificates"
+        assert str(certificate) in expiring["cause"] and "days left: 3" in expiring["cause"]
+        assert len(listed(node)) == 1, "the CA expires sooner, but is at the start of its short life"
         ctl_by_name(node, "certificates")
         uri = f"amqp://guest:wrong-secret@{node.host}:{node.amqp_port}"
         set_shovel(api, "out", src_queue="q", dest_uri=uri)
@@ -215,6 +219,7 @@ def test_links_and_certificates(tmp_path):
         for link, kind in (("out", "shovel"), ("up", "upstream")):
             finding = wait_for_kind(node, "link_down", subject=link)
             assert finding["object"]["type"] == kind and "ACCESS_REFUSED" in finding["cause"] and "wrong-secret" not in str(finding)
+            assert "password" in finding["remedy"]
             run_command(node, finding)
         assert "misspelt" in wait_for_kind(node, "link_missing", subject="topic")["cause"]
         api.delete("/policies/%2F/direct")

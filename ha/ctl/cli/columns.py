@@ -163,6 +163,7 @@ CHANNEL = {
     "transactional": _same, "confirm": _same, "consumer_count": _same, "messages_unacknowledged": _same,
     "messages_uncommitted": _same, "acks_uncommitted": _same, "messages_unconfirmed": _same, "prefetch_count": _same,
     "global_prefetch_count": _same, "state": field("state", Atom), "node": field("node", Atom),
+    "messages_unroutable_dropped": reads("message_stats")(lambda row, _: (row.get("message_stats") or {}).get("drop_unroutable", 0)),
 }
 CONSUMER = {
     "queue_name": reads("queue")(lambda row, _: (row.get("queue") or {}).get("name", "")), "channel_pid": consumer_channel,

@@ -55,9 +55,9 @@ static void report_absence(struct cluster_view *v, struct shard *s, uint8_t node
         c.remedy = "Correct that cause on the node that differs from the others, and restart it.";
         round_report(r, c, "%s is running, but refuses the connection with %s: %s.", name, r->node, why);
     } else if (was_stopped) {
-        round_report(r, c, "%s was stopped in order, and has not rejoined. The cluster has less margin for another failure.", name);
+        round_report(r, c, "%s was stopped gracefully, and has not rejoined.", name);
     } else {
-        round_report(r, c, "%s is down, or %s cannot reach it. The cluster has less margin for another failure.", name, r->node);
+        round_report(r, c, "%s is down, or %s cannot reach it.", name, r->node);
     }
 }
 

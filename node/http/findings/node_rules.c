@@ -1,4 +1,7 @@
 /* The rules about this node's own disk, memory, data and certificates. */
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "node/http/api/catching_up.h"
@@ -11,7 +14,7 @@
 #include "node/queue/port/alarms.h"
 #include "node/queue/port/disk_credit.h"
 
-enum { MIB_SHIFT = 20, DAY_S = 86400, CERTIFICATE_WARNING_DAYS = 14 };
+enum { MIB_SHIFT = 20, DAY_S = 86400, CERTIFICATE_WARNING_DAYS = 14, CERTIFICATE_LIFE_PARTS = 6 };
 
 struct resources {
     struct round *round;
@@ -47,7 +50,7 @@ static void report_disk_alarm(struct round *r, const struct resources *resources
     struct condition c = of_this_node(r, FINDING_DISK_ALARM);
     bool is_backlog = resources->alarms & ALARM_BACKLOG;
     if (!is_backlog) {
-        c.remedy = "Find and remove the other data on that machine, add disk space, or correct disk_free_limit.";
+        c.remedy = "Find and remove the other data on that machine, or add disk space. Lower disk_free_limit only if much is free.";
         c.command = "df -h %a";
         c.argument = slice_str(folder);
     } else if (resources->disk_remedy) {
@@ -95,15 +98,37 @@ static void check_data(struct round *r)
                      r->node);
 }
 
+/* Returns the lifetime in seconds of the file's certificate that expires at `not_after`, or 0 if it has none. */
+static int64_t lifetime_s(const char *file, time_t not_after)
+{
+    struct stat facts;
+    int days = 0, seconds = 0;
+    BIO *bio = !stat(file, &facts) && S_ISREG(facts.st_mode) ? BIO_new_file(file, "r") : NULL; /* Opening a pipe would block. */
+    for (X509 *next; bio && (next = PEM_read_bio_X509_AUX(bio, NULL, NULL, "")); X509_free(next))
+        if (!ASN1_TIME_cmp_time_t(X509_get0_notAfter(next), not_after))
+            ASN1_TIME_diff(&days, &seconds, X509_get0_notBefore(next), X509_get0_notAfter(next));
+    BIO_free(bio);
+    ERR_clear_error();
+    return (int64_t)days * DAY_S + seconds;
+}
+
+/* A short-lived certificate is always near its end, so it counts only in the last part of its life, when its renewal is overdue.
+ * `address` is a file or a listener. */
 static void check_certificate(void *arg, const char *protocol, const char *address, int64_t not_after)
 {
     struct round *r = arg;
-    int64_t left_s = not_after - time(NULL);
+    int64_t left_s = not_after - time(NULL), life_s = 0;
     if (left_s >= (int64_t)CERTIFICATE_WARNING_DAYS * DAY_S) return;
+    const struct config *config = r->http->params.config;
+    const char *file = NULL, *files[] = {address, config->ssl.certfile, config->management_ssl.certfile, config->cluster_ssl.certfile,
+                                         config->prometheus_ssl.certfile};
+    for (size_t i = 0; i < sizeof files / sizeof *files && !life_s; i++) life_s = lifetime_s(file = files[i], (time_t)not_after);
+    if (life_s && left_s > life_s / CERTIFICATE_LIFE_PARTS) return;
     char date[32];
     strftime(date, sizeof date, "%Y-%m-%d %H:%M UTC", gmtime_r(&(time_t){not_after}, &(struct tm){0}));
     round_report(r, (struct condition){FINDING_CERTIFICATE_EXPIRES, .name = slice_str(address), .argument = slice_str(r->node)},
-                 "The certificate of %s (%s) on %s %s on %s.", address, protocol, r->node, left_s < 0 ? "expired" : "expires", date);
+                 "The certificate of %s (%s) on %s %s on %s. Whole days left: %" PRId64 ".", life_s ? file : address, protocol, r->node,
+                 left_s < 0 ? "expired" : "expires", date, left_s < 0 ? 0 : left_s / DAY_S);
 }
 
 void node_rules_apply(struct round *r)

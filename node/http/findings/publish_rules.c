@@ -24,7 +24,7 @@ static void check_vhosts(struct shard *s, void *arg)
             round_report(w->round, c, "The vhost has reached its storage quota of %" PRId64 " bytes, so its publishers are blocked.",
                          quota.limit_bytes);
         } else if (quota_holds_for_memory(b, vhost->name)) {
-            c.remedy = "Consume or purge its queues, or give the nodes more memory.";
+            c.remedy = "Let consumers shorten its queues, or give the nodes more memory.";
             c.manual = "operate/memory.md#a-vhost-that-grows";
             round_report(w->round, c, "The vhost takes most of a node's free memory, so its publishers are blocked.");
         }

@@ -66,7 +66,8 @@ static void check_backlog(const struct walk *w, const struct queue_stat *stat, s
     c.kind = stat->consumers ? FINDING_CONSUMERS_NOT_READING : FINDING_NO_CONSUMERS;
     round_report(r, c, "The queue has grown to %" PRIu64 " ready messages, and %s.%s", stat->ready,
                  stat->consumers ? "its consumers take none" : "it has no consumers",
-                 refuses ? " It is full, and refuses publishes." : is_at_limit ? " It is full, and drops its oldest messages." : "");
+                 refuses ? " It refuses publishes until it is consumed, or its max-length or max-length-bytes is raised."
+                 : is_at_limit ? " It has reached its max-length or max-length-bytes, and drops its oldest messages." : "");
 }
 
 static void check_queue(const struct walk *w, const struct queue_record *q, const struct queue_stat *stat)
@@ -85,8 +86,8 @@ static void check_queue(const struct walk *w, const struct queue_record *q, cons
         struct parking_source source = parking_source_of(q->name);
         struct condition c = {FINDING_PARKED_MESSAGES, q->vhost, q->name};
         if (source.kind == PARKING_OF_QUEUE)
-            round_report(r, c, "Messages of the queue '%.*s' are parked here: %" PRIu64 ". Usually its dead-letter exchange is missing or "
-                         "has no matching binding, or they have failed too often.", SLICE_ARG(source.name), messages);
+            round_report(r, c, "Messages of the queue '%.*s' are parked here: %" PRIu64 ". Usually that queue's dead-letter exchange is "
+                         "missing or has no matching binding, or they have failed too often.", SLICE_ARG(source.name), messages);
         else
             round_report(r, c, "Messages are parked here: %" PRIu64 ". Usually they are delayed or half messages that matched no queue, or "
                          "whose transaction was abandoned.", messages);

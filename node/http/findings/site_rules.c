@@ -22,8 +22,12 @@ static void check_standby(struct round *r)
     } else if ((role == SITE_PRIMARY || role == SITE_STANDBY) && v.status.rpo_ms / 1000 > LAG_MAX_S) {
         const char *failure = *v.link.listen_failure.text ? v.link.listen_failure.text : v.link.dial_failure.text;
         struct condition c = {FINDING_STANDBY_BEHIND, .progress = v.status.copied_bytes};
-        if (v.status.rpo_ms == UINT64_MAX) round_report(r, c, "No standby with a complete copy has been heard from. %s", failure);
-        else round_report(r, c, "The standby is %" PRIu64 " s behind, and a failover would lose that. %s", v.status.rpo_ms / 1000, failure);
+        const char *own = site_role_name(role), *colon = *failure ? ": " : "";
+        if (v.status.rpo_ms == UINT64_MAX)
+            round_report(r, c, "No standby with a complete copy has been heard from. This site is the %s%s%s.", own, colon, failure);
+        else
+            round_report(r, c, "The standby is %" PRIu64 " s behind, and a failover would lose that. This site is the %s%s%s.",
+                         v.status.rpo_ms / 1000, own, colon, failure);
     }
 }
 
@@ -60,6 +64,9 @@ static void check_link(struct round *r, const json_t *link)
     } else if (reason.size) {
         static const char refused[] = "ACCESS_REFUSED"; /* No restart of the other broker causes this. */
         c.is_certain = memmem(reason.data, reason.size, refused, sizeof refused - 1) != NULL;
+        if (c.is_certain)
+            c.remedy = "Correct the user or the password in the link's URI, or that user's permissions. The log of the broker that the "
+                       "URI names says why it refused. The link retries by itself.";
         round_report(r, c, "The link is not running: %.*s", SLICE_ARG(reason));
     } else if (slice_is(state, "starting")) {
         round_report(r, c, "The link is not running: the other broker has not answered yet.");
