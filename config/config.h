@@ -309,6 +309,7 @@ struct config {
     char queue_leader_locator[CONFIG_TEXT_MAX];
     char default_queue_type[CONFIG_TEXT_MAX];
     char queue_defaults[CONFIG_TEXT_MAX];
+    char timestamp_overwrite[CONFIG_TEXT_MAX]; /* Empty: messages are not stamped. */
     bool relaxed_redeclare, strict_permissions;
     int64_t tcp_backlog, tcp_sndbuf, tcp_recbuf; /* buffers: 0: the kernel's */
     bool tcp_nodelay, tcp_keepalive, tcp_linger;

@@ -9,6 +9,10 @@
  "The maximum number of channels per connection. 0 means 65535 channels."},
 {"max_message_size", KEY_INTEGER, AT(max_message_size), "134217728", 1, 536870912,
  "The maximum size of a message body, in bytes. A larger one closes the channel with code 406."},
+{"message_interceptors.incoming.set_header_timestamp.overwrite", KEY_TEXT, AT(timestamp_overwrite), "", 0, 0,
+ "Either value makes the node put the time of arrival into `timestamp` and the header `timestamp_in_ms`. With `false`, it keeps "
+ "the publisher's values.",
+ .choices = "true|false", .example = "false"},
 {"throttle_large_messages", KEY_BOOLEAN, AT(throttle_large_messages), "true", 0, 0,
  "Slow down messages above 1 MiB, and consumers that catch up on a stream, to keep the latency of small messages "
  "low."},

@@ -17,6 +17,7 @@ static const struct {
     {"stomp.default_user.login", "stomp.default_user"},
     {"stomp.default_user.passcode", "stomp.default_pass"},
     {"web_stomp.port", "web_stomp.tcp.port"},
+    {"shovel.delete_after_duration_floor", ""}, /* It is no key of a static shovel. */
     {"log.syslog.ip", "log.syslog.host"},
     {"distribution.listener.port_range.min", "cluster_formation.port"},
 };
@@ -25,6 +26,7 @@ static const struct {
     const char *pattern, *reason;
 } without_effect[] = {
     /* listeners */
+    {"listeners.startup_delay", "listeners open at once, and a login waits until the node is ready"},
     {"num_acceptors.*", "the number of acceptors is not configurable"},
     {"tcp_listen_options.exit_on_close", "closed connections are always cleaned up"},
     {"tcp_listen_options.buffer", "the size of the read buffer is fixed"},
@@ -37,8 +39,20 @@ static const struct {
     {"*.log_level", "OpenSSL's default is used"},
     {"*.log_alert", "TLS alerts are always logged when the connection closes"},
     /* limits */
-    {"message_interceptors.*", "message interceptors are not supported"},
+    {"message_interceptors.*", "this message interceptor is not supported"},
     {"mqtt.message_interceptors.*", "this message interceptor is not supported"},
+    {"channel_interceptor.*", "Warren does not use Erlang"},
+    {"channel_tx_message_max", "a transaction is limited by its size, not by the number of messages"},
+    {"consumer_timeout_response", "the consumer timeout always cancels the consumer"},
+    {"policies.max_*", "this limit is not configurable"},
+    {"runtime_parameters.global.max_*", "this limit is not configurable"},
+    {"management.polling_consumer.*", "this limit is not configurable"},
+    {"mqtt.max_*_per_packet", "mqtt.max_packet_size_authenticated limits the whole packet"},
+    {"stomp.max_frame_size_unauthenticated", "this limit is not configurable"},
+    {"stomp.max_prefetch_count", "this limit is not configurable"},
+    {"auth_http.pool_size", "this limit is not configurable"},
+    {"auth_http.max_get_query_size", "this limit is not configurable"},
+    {"sole_connection.*", "a container ID is held for as long as its connection is open"},
     {"ranch_connection_max", "use connection_max"},
     {"runtime_parameters.limits.*", "the number of parameters is not configurable"},
     {"queue_types.*.enabled", "all queue types are always available"},
@@ -124,6 +138,10 @@ static const struct {
     {"management.http.*", "this HTTP server setting is not configurable"},
     {"management.login_session_timeout", "login sessions are stored by the browser and do not time out on the server"},
     {"management.http_log_dir", "Warren does not write an HTTP access log"},
+    {"http_dispatch.access_log_dir", "Warren does not write an HTTP access log"},
+    {"management.credential_encryption_secret", "the management page does not encrypt the login that the browser stores"},
+    {"management.definitions.require_json_extension", "an uploaded file is checked by its content, not by its name"},
+    {"management.headers.referrer_policy", "this HTTP server setting is not configurable"},
     {"management.delegate_count", "all nodes are always queried in parallel"},
     {"management.tcp.*_timeout", "this HTTP server setting is not configurable"},
     {"management.tcp.max_*", "this HTTP server setting is not configurable"},
@@ -171,6 +189,7 @@ static const struct {
     {"log.summarize_process_state", "Warren does not use Erlang"},
     /* plugins of RabbitMQ */
     {"tracing.*", "Warren does not write trace files"},
+    {"shovel.delete_after_duration_floor", "this limit is not configurable"},
     {"federation.*", "federation links are configured by their upstream parameters"},
     {"*mqtt.num_*", "the number of acceptors is not configurable"},
     {"mqtt.tcp_listen_options*", "the kernel's default is used"},
@@ -200,6 +219,7 @@ static const struct {
     {"web_stomp.cowboy_*", "this HTTP server setting is not configurable"},
     {"web_stomp.hsts.*", "this HTTP server setting is not configurable"},
     {"sharding.*", "the sharding plugin's settings are not supported"},
+    {"event_exchange.runtime_parameters.*", "the content of events is not configurable"},
     {"event_exchange.*", "events are always published in AMQP 0-9-1 format"},
     {"consistent_hash_exchange.*", "this exchange type is built in and has no settings"},
     {"delayed_message.*", "this exchange type is built in and has no settings"},

@@ -5,6 +5,7 @@
 #include "config/config_internal.h"
 
 static const char in_a_file[] = "inline values are not supported; use the corresponding key for a PEM file";
+static const char in_the_uri[] = "each shovel and federation upstream takes its TLS options from its URI; set them there";
 static const char no_psk[] =
     "pre-shared keys (PSK) are not supported; authenticate clients with certificates or passwords";
 
@@ -44,7 +45,13 @@ static const struct {
     {"definitions.tls.dh", "*", NULL},
     {"log.syslog.ssl_options.*", "",
      "syslog over TLS is not supported; remove this key if the log can be sent unencrypted"},
+    {"amqp*_client.ssl_options", "none", in_the_uri},
+    {"amqp*_client.ssl_options.verify", "verify_peer", in_the_uri},
+    {"amqp*_client.ssl_options.log_alert", "*", NULL},
+    {"amqp*_client.ssl_options.*", "", in_the_uri},
     /* who may log in */
+    {"web_*.allow_origins", "none", "list each origin in a numbered key, such as web_mqtt.allow_origins.1"},
+    {"web_*.strict_origin_validation", "false", "a request without an Origin header is always accepted; remove this key"},
     {"trust_store.refresh_interval", "*", NULL},
     {"trust_store.*", "",
      "the trust store is not supported; client certificates are verified only against ssl_options.cacertfile"},
@@ -53,6 +60,8 @@ static const struct {
     /* the management port */
     {"management.cors.allow_origins", "none", "use numbered keys, such as management.cors.allow_origins.1"},
     {"http_dispatch.auth_backends.*", "", "the HTTP API has no backends of its own; list them in auth_backends"},
+    {"management.listeners.*", "", "use management.tcp.ip and .port, or management.ssl.ip and .port; there is one listener of each"},
+    {"prometheus.listeners.*", "", "use prometheus.tcp.ip and .port, or prometheus.ssl.ip and .port; there is one listener of each"},
     {"management.uaa_*", "*", NULL},
     {"management.restrictions.*", "false",
      "Warren cannot restrict what administrators do; remove this key and give the administrator tag only to trusted "

@@ -54,11 +54,16 @@ static int parse_decimal(const char *value, double *out)
     return 0;
 }
 
+static bool is_unix_socket(const char *value)
+{
+    return !fnmatch("unix:*[:/]*", value, 0);
+}
+
 static bool is_address(const char *value)
 {
     const char *colon = strrchr(value, ':');
     int64_t port;
-    return colon != value && parse_digits(colon ? colon + 1 : value, PORT_MAX, &port);
+    return colon != value && !is_unix_socket(value) && parse_digits(colon ? colon + 1 : value, PORT_MAX, &port);
 }
 
 static int set_text(char *to, const char *value, struct err *err, const char *name)
@@ -169,6 +174,8 @@ static int set_list(struct config *c, const struct key *key, const char *name, c
     if (displaced && !take_free_place(c, key, displaced)) return refuse_full_list(name, err);
     if (displaced) memcpy((char *)c + displaced->offset, place, CONFIG_TEXT_MAX);
     if (key->type == KEY_WORDS) return set_words(place, key, value, err, name);
+    if (is_unix_socket(value))
+        return (int)err_set(err, ERR_INVALID, "%s = %s: Unix sockets are not supported; use a loopback address and a port", name, value);
     if (*value && !is_address(value))
         return (int)err_set(err, ERR_INVALID, "%s = %s: expected host:port or a port number", name, value);
     return set_text(place, value, err, name);

@@ -27,6 +27,8 @@ enum {
     REGISTRY_SEED_ITEMS_MAX = 4096,
 };
 
+#define REGISTRY_HASHING_PBKDF2 "rabbit_password_hashing_pbkdf2_sha256"
+
 /* In the order of a walk over everything; what an item needs (vhost, user) comes before it. */
 enum registry_kind {
     REGISTRY_VHOST,

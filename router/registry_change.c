@@ -3,6 +3,7 @@
 #include "router/registry.h"
 
 #include "router/cluster_identity.h"
+#include "router/json.h"
 #include "router/kafka_topic.h"
 #include "router/members.h"
 #include "router/members_internal.h"
@@ -84,6 +85,17 @@ static bool limit_is_available(const struct topology *t, const struct registry_i
     return false;
 }
 
+/* A new cluster gets its first user before it has chosen a level. */
+static bool hashing_is_available(const struct topology *t, const struct registry_item *item, struct topology_result *r)
+{
+    if (!topology_level(t) || topology_level(t) >= LEVEL_OF_VERSION_1_3) return true;
+    json_t *user = json_of(item->value, NULL);
+    bool is_new = slice_is(json_text(user, "hashing_algorithm"), REGISTRY_HASHING_PBKDF2);
+    json_decref(user);
+    if (is_new) refuse(r, 400, "PBKDF2 hashes require feature level %d; start and upgrade all nodes first", LEVEL_OF_VERSION_1_3);
+    return !is_new;
+}
+
 /* Notes the queues whose settings depend on the stored policy or topic configuration `item`, which may be NULL. */
 static void note_concerned_queues(struct topology *t, const struct registry_item *item)
 {
@@ -100,6 +112,7 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
     if (!shovel_progress_may_set(t, &item, r)) return;
     if (is_policy(item.kind) && !policy_check_level(t, &item, r)) return;
     if (item.kind == REGISTRY_VHOST_LIMIT && !limit_is_available(t, &item, r)) return;
+    if (item.kind == REGISTRY_USER && !hashing_is_available(t, &item, r)) return;
     if (is_topic_config(&item) && c->queue_id && !topology_queue_by_id(t, c->queue_id)) {
         refuse_not_found(r, "queue", item.detail, item.vhost); /* A later stream of this name must not inherit it. */
         return;

@@ -170,12 +170,12 @@ static bool check_vhost(const json_t *v, const struct registry_item *item, struc
 static bool check_user(const json_t *v, const struct registry_item *item, struct topology_result *r)
 {
     static const char *const algorithms[] = {"rabbit_password_hashing_sha256", "rabbit_password_hashing_sha512",
-                                             "rabbit_password_hashing_md5"};
+                                             "rabbit_password_hashing_md5", REGISTRY_HASHING_PBKDF2};
     return want_text(v, "password_hash", true, item->name, r) &&
            want_text(v, "hashing_algorithm", true, item->name, r) &&
-           want_word(v, "hashing_algorithm", algorithms, 3,
+           want_word(v, "hashing_algorithm", algorithms, 4,
                      "one of [rabbit_password_hashing_sha256,rabbit_password_hashing_sha512,"
-                     "rabbit_password_hashing_md5]",
+                     "rabbit_password_hashing_md5," REGISTRY_HASHING_PBKDF2 "]",
                      r) &&
            want_tags(v, true, item->name, r);
 }

@@ -216,6 +216,7 @@ const struct route_entry route_table[] = {
     {"/api/users/{}/permissions", TAG_ADMINISTRATOR, GET = api_permissions_of_user},
     {"/api/users/{}/topic-permissions", TAG_ADMINISTRATOR, GET = api_topic_permissions_of_user},
     {"/api/users/{}/queues", TAG_MANAGEMENT, READS_REPLICAS, GET = api_queues_of_user},
+    {"/api/auth/hash_password", TAG_ADMINISTRATOR, POST = api_hash_password_in_body},
     {"/api/auth/hash_password/{}", TAG_ADMINISTRATOR, GET = api_hash_password},
     {"/api/permissions", TAG_ADMINISTRATOR, GET = api_permissions_list},
     {"/api/permissions/{}/{}", TAG_ADMINISTRATOR, DRY_RUNS, GET = api_permission_get, PUT = api_permission_put,

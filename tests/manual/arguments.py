@@ -18,6 +18,7 @@ UNDOCUMENTED = {
     "x-amz-content-sha256", "x-amz-date", "x-amz-security-token", "x-amz-server-side-encryption",   # HTTP headers for AWS
     "x-amz-server-side-encryption-aws-kms-key-id", "x-aws-ec2-metadata-token",
     "x-opt-mqtt-client-id", "x-reply-to-topic",     # the protocol pages describe them
+    "x-opt-rabbitmq-received-time",                 # the protocol pages describe it
     "x-kafka-topic",                                # the row of x-kafka-partitions describes it
     "x-queue-name",     # a header of STOMP frames, which docs/use/stomp.md describes
     "x-cc", "x-first-death-", "x-last-death-",   # annotations, which the protocol pages describe

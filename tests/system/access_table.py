@@ -409,6 +409,7 @@ TABLE = [
         /api/users/without-permissions /api/users/none/permissions /api/users/none/topic-permissions /api/auth/hash_password/x
         /api/permissions /api/topic-permissions /api/cluster/audit /api/this-node/log /api/config/effective /api/standby/fork
         /api/standby/export-note
+        POST /api/auth/hash_password
         GET,PUT,DELETE /api/users/none /api/permissions/{v}/none /api/topic-permissions/{v}/none /api/operator-policies/{v}/none
         PUT,DELETE /api/vhosts/spare /api/vhost-limits/{v}/none /api/user-limits/none/none /api/cluster/event-exchange
         PUT /api/cluster-name /api/this-node/log/levels /api/this-node/limits /api/this-node/plugins /api/feature-flags/none/enable

@@ -20,6 +20,7 @@ SALT_SIZE = 4
 TAGS_WITH_RIGHTS = ("administrator", "monitoring", "policymaker", "management", "impersonator")
 HASHES = {"rabbit_password_hashing_sha256": "sha256", "rabbit_password_hashing_sha512": "sha512",
           "rabbit_password_hashing_md5": "md5"}
+PBKDF2, PBKDF2_SALT_SIZE, PBKDF2_ITERATIONS = "rabbit_password_hashing_pbkdf2_sha256", 16, 600_000
 ADDED = ("Done. Don't forget to grant the user permissions to some virtual hosts! See 'rabbitmqctl help "
          "set_permissions' to "
          "learn more.")
@@ -63,6 +64,10 @@ def hash_of(password, algorithm="sha256", salt=None):
 
 def is_password_of(user, password):
     stored = user.get("password_hash") or ""
+    if user.get("hashing_algorithm") == PBKDF2:
+        whole = base64.b64decode(stored)
+        given = hashlib.pbkdf2_hmac("sha256", password.encode(), whole[:PBKDF2_SALT_SIZE], PBKDF2_ITERATIONS)
+        return hmac.compare_digest(given, whole[PBKDF2_SALT_SIZE:])
     algorithm = HASHES.get(user.get("hashing_algorithm") or "rabbit_password_hashing_sha256")
     if not stored or not algorithm:
         return False

@@ -113,6 +113,20 @@ bool auth_password_fits(const struct auth *a, struct slice user, struct slice pa
     return fits;
 }
 
+bool auth_ask_password(const struct auth *a, struct slice user, struct slice password, struct buf *question)
+{
+    const struct registry_item *item = a->open ? NULL : user_item(a, user);
+    json_t *value = item ? json_of(item->value, NULL) : NULL;
+    bool is_slow = slice_is(json_text(value, "hashing_algorithm"), REGISTRY_HASHING_PBKDF2);
+    if (is_slow) {
+        buf_set(question, slice_str(AUTH_PASSWORD_LETTER));
+        buf_put_counted(question, json_text(value, "password_hash"));
+        buf_put_counted(question, password);
+    }
+    json_decref(value);
+    return is_slow;
+}
+
 bool auth_scram_verifier(const struct auth *a, struct slice user, unsigned mechanism, struct scram_verifier *verifier)
 {
     const struct registry_item *item = user_item(a, user);

@@ -33,6 +33,10 @@ bool auth_has_user(const struct auth *a, struct slice user);
 /* False: no such user, no password set, an empty one given, or another one. Takes as long whatever is wrong with the
  * password. */
 bool auth_password_fits(const struct auth *a, struct slice user, struct slice password);
+/* Returns true if the user's hash is too slow for a shard to call auth_password_fits(). `question` then has what another thread
+ * needs (outside.h). */
+#define AUTH_PASSWORD_LETTER "P"
+bool auth_ask_password(const struct auth *a, struct slice user, struct slice password, struct buf *question);
 /* Fills in the user's verifier for an enum scram_mechanism. Returns false if there is none. */
 bool auth_scram_verifier(const struct auth *a, struct slice user, unsigned mechanism, struct scram_verifier *verifier);
 unsigned auth_tags(const struct auth *a, struct slice user);
@@ -59,12 +63,16 @@ int64_t auth_user_limit(const struct auth *a, struct slice user, const char *lim
 int64_t auth_vhost_limit(const struct auth *a, struct slice vhost, const char *limit);
 
 /* --- password.c --- */
-enum { AUTH_SALT_SIZE = 4 };
+enum { AUTH_SALT_SIZE = 16 }; /* Only PBKDF2 uses all of it. */
 /* Base64 of the salt and a digest over salt and password: a new user's password_hash. `algorithm`: a user's
  * hashing_algorithm. */
 void auth_password_hash(const char *algorithm, const uint8_t salt[AUTH_SALT_SIZE], struct slice password,
                         struct buf *out);
 bool auth_hash_fits(struct slice password_hash, struct slice algorithm, struct slice password);
+/* Returns the bytes of salt and digest together, or 0 for an unknown algorithm. */
+size_t auth_hash_size(struct slice algorithm);
+/* Returns true if the password in a question of auth_ask_password() fits. Slow; any thread but a shard's. */
+bool auth_answer_password(struct slice question);
 
 /* New passwords, as the configuration wants them. */
 struct auth_password_rules {

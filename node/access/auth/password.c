@@ -1,40 +1,60 @@
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 
+#include "base/reader.h"
 #include "node/access/auth/defaults.h"
 #include "router/pattern.h"
 
 enum { ENCODED_MAX = 4 * ((AUTH_SALT_SIZE + EVP_MAX_MD_SIZE + 2) / 3) };
 
-static unsigned digest(const EVP_MD *how, const uint8_t *salt, struct slice password, uint8_t out[EVP_MAX_MD_SIZE])
+static const struct algorithm {
+    const char *name;
+    const EVP_MD *(*digest)(void);
+    size_t salt_size;
+    int iterations; /* of PBKDF2, which a hash does not record; 0: one digest of the salt and the password */
+} algorithms[] = {
+    {"rabbit_password_hashing_sha256", EVP_sha256, 4, 0},
+    {"rabbit_password_hashing_sha512", EVP_sha512, 4, 0},
+    {"rabbit_password_hashing_md5", EVP_md5, 4, 0},
+    {REGISTRY_HASHING_PBKDF2, EVP_sha256, AUTH_SALT_SIZE, 600000},
+};
+
+static const struct algorithm *algorithm_of(struct slice name)
 {
-    unsigned size = 0;
-    EVP_MD_CTX *context = EVP_MD_CTX_new();
-    CHECK(context);
-    bool ok = EVP_DigestInit_ex(context, how, NULL) && EVP_DigestUpdate(context, salt, AUTH_SALT_SIZE) &&
-              EVP_DigestUpdate(context, password.data, password.size) && EVP_DigestFinal_ex(context, out, &size);
-    EVP_MD_CTX_free(context);
-    return ok ? size : 0;
+    for (size_t i = 0; i < sizeof algorithms / sizeof *algorithms; i++)
+        if (slice_is(name, algorithms[i].name)) return &algorithms[i];
+    return NULL;
 }
 
-static const EVP_MD *algorithm_of(struct slice name)
+size_t auth_hash_size(struct slice algorithm)
 {
-    if (slice_is(name, "rabbit_password_hashing_sha256")) return EVP_sha256();
-    if (slice_is(name, "rabbit_password_hashing_sha512")) return EVP_sha512();
-    return slice_is(name, "rabbit_password_hashing_md5") ? EVP_md5() : NULL;
+    const struct algorithm *how = algorithm_of(algorithm);
+    return how ? how->salt_size + (size_t)EVP_MD_size(how->digest()) : 0;
+}
+
+static bool digest(const struct algorithm *how, const uint8_t *salt, struct slice password, uint8_t out[EVP_MAX_MD_SIZE])
+{
+    if (how->iterations)
+        return PKCS5_PBKDF2_HMAC((const char *)password.data, (int)password.size, salt, (int)how->salt_size, how->iterations,
+                                 how->digest(), EVP_MD_size(how->digest()), out);
+    EVP_MD_CTX *context = EVP_MD_CTX_new();
+    CHECK(context);
+    bool ok = EVP_DigestInit_ex(context, how->digest(), NULL) && EVP_DigestUpdate(context, salt, how->salt_size) &&
+              EVP_DigestUpdate(context, password.data, password.size) && EVP_DigestFinal_ex(context, out, NULL);
+    EVP_MD_CTX_free(context);
+    return ok;
 }
 
 void auth_password_hash(const char *algorithm, const uint8_t salt[AUTH_SALT_SIZE], struct slice password,
                         struct buf *out)
 {
     uint8_t whole[AUTH_SALT_SIZE + EVP_MAX_MD_SIZE];
-    const EVP_MD *how = algorithm_of(slice_str(algorithm));
+    const struct algorithm *how = algorithm_of(slice_str(algorithm));
     CHECK(how); /* the configuration has a choice of words */
-    memcpy(whole, salt, AUTH_SALT_SIZE);
-    unsigned size = digest(how, salt, password, whole + AUTH_SALT_SIZE);
-    CHECK(size);
+    memcpy(whole, salt, how->salt_size);
+    CHECK(digest(how, salt, password, whole + how->salt_size));
     uint8_t *at = buf_reserve(out, ENCODED_MAX + 1);
-    out->size += (size_t)EVP_EncodeBlock(at, whole, (int)(AUTH_SALT_SIZE + size));
+    out->size += (size_t)EVP_EncodeBlock(at, whole, (int)auth_hash_size(slice_str(algorithm)));
 }
 
 /* 0: no Base64, or too long for a salt and a digest. */
@@ -49,12 +69,17 @@ static size_t decode(struct slice text, uint8_t out[ENCODED_MAX])
 bool auth_hash_fits(struct slice password_hash, struct slice algorithm, struct slice password)
 {
     uint8_t known[ENCODED_MAX], given[EVP_MAX_MD_SIZE];
-    const EVP_MD *how = algorithm_of(algorithm);
+    const struct algorithm *how = algorithm_of(algorithm);
     size_t size = decode(password_hash, known);
-    if (!how || !password.size || size < AUTH_SALT_SIZE) return false;
-    unsigned digest_size = digest(how, known, password, given);
-    return digest_size && size == AUTH_SALT_SIZE + digest_size &&
-           CRYPTO_memcmp(known + AUTH_SALT_SIZE, given, digest_size) == 0;
+    if (!how || !password.size || size != auth_hash_size(algorithm)) return false;
+    return digest(how, known, password, given) && CRYPTO_memcmp(known + how->salt_size, given, size - how->salt_size) == 0;
+}
+
+bool auth_answer_password(struct slice question)
+{
+    struct reader r = reader_of(slice_of(question.data + 1, question.size - 1));
+    struct slice password_hash = reader_counted(&r);
+    return auth_hash_fits(password_hash, slice_str(REGISTRY_HASHING_PBKDF2), reader_counted(&r));
 }
 
 /* --- new ones --- */

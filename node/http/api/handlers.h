@@ -34,7 +34,7 @@ request_handler api_zones_list, api_check_zone_loss, api_check_degraded;
 request_handler api_vhosts_list, api_vhost_get, api_vhost_put, api_vhost_delete, api_vhost_protect, api_vhost_unprotect,
     api_vhost_start;
 request_handler api_users_list, api_users_without_permissions, api_users_bulk_delete, api_user_get, api_user_put,
-    api_user_delete, api_hash_password;
+    api_user_delete, api_hash_password, api_hash_password_in_body;
 request_handler api_permissions_list, api_permissions_of_vhost, api_permissions_of_user, api_permission_get,
     api_permission_put, api_permission_delete;
 request_handler api_topic_permissions_list, api_topic_permissions_of_vhost, api_topic_permissions_of_user,

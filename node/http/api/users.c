@@ -184,18 +184,11 @@ static bool is_base64(const json_t *text)
 /* Salt and digest: another length is no hash that anybody can log in with. */
 static bool is_hash(const struct http *h, const json_t *hash, const json_t *algorithm, struct err *why)
 {
-    static const struct {
-        const char *name;
-        size_t size;
-    } digests[] = {{"rabbit_password_hashing_sha256", 32}, {"rabbit_password_hashing_sha512", 64},
-                   {"rabbit_password_hashing_md5", 16}};
     const char *name = json_is_string(algorithm) ? json_string_value(algorithm) : rules_of(h)->hashing;
     struct buf bytes = {0};
-    size_t wanted = 0;
+    size_t wanted = auth_hash_size(slice_str(name));
     if (!json_string_length(hash)) return true; /* a user without a password */
     base64_decode(&bytes, slice_json(hash));
-    for (size_t i = 0; i < sizeof digests / sizeof digests[0]; i++)
-        if (!strcmp(digests[i].name, name)) wanted = AUTH_SALT_SIZE + digests[i].size;
     bool fits = !wanted || bytes.size == wanted;
     if (!fits)
         err_set(why, ERR_INVALID,
@@ -270,6 +263,12 @@ void api_users_bulk_delete(struct request *r, struct answer *a)
 
 void api_hash_password(struct request *r, struct answer *a)
 {
-    json_t *hash = hash_of(r->http, r->captures[0]);
-    answer_json(a, json_pack("{s:o}", "ok", hash));
+    answer_json(a, json_pack("{s:o}", "ok", hash_of(r->http, r->captures[0])));
+}
+
+void api_hash_password_in_body(struct request *r, struct answer *a)
+{
+    const json_t *password = json_object_get(r->body, "password");
+    if (json_is_string(password)) answer_json(a, json_pack("{s:o}", "ok", hash_of(r->http, slice_json(password))));
+    else answer_bad(a, "password must be a string");
 }

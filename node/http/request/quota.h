@@ -10,6 +10,7 @@ enum {
     QUOTA_REQUESTS = 224,      /* All that are being served, except for /health and the local socket. Of these: */
     QUOTA_CHANGES = 192,       /* those with another method than GET, which may wait for a majority; */
     QUOTA_AUTH_BACKENDS = 128, /* those that wait for an external auth backend, in equal shares for the backends; */
+    QUOTA_PASSWORD_CHECKS = 48, /* those that wait for the check of a PBKDF2 hash; */
     QUOTA_SIGN_ONS = 32,       /* those that wait for the identity provider's token endpoint. */
 };
 

@@ -70,9 +70,10 @@ static void finish(struct api_session *s, enum rule_result result)
     set_running(s, false);
 }
 
-static unsigned quota_of_each_backend(const struct session_settings *settings)
+static unsigned quota_of_backend(const struct session_settings *settings, enum auth_backend_kind kind)
 {
     unsigned kinds = 0;
+    if (kind == AUTH_BACKEND_INTERNAL) return QUOTA_PASSWORD_CHECKS;
     for (size_t i = 0; i < settings->auth_chain_count; i++)
         kinds |= 1u << settings->auth_chain[i].authn | 1u << settings->auth_chain[i].authz;
     kinds &= ~(1u << AUTH_BACKEND_INTERNAL);
@@ -85,7 +86,7 @@ static bool acquire_quota(struct api_session *s)
     const struct principal *p = &s->client.principal;
     struct quota *quota = &s->request->http->auth_backends[access_queried_backend(p)];
     CHECK(!s->quota);
-    if (quota_acquire(quota, quota_of_each_backend(p->settings))) s->quota = quota;
+    if (quota_acquire(quota, quota_of_backend(p->settings, access_queried_backend(p)))) s->quota = quota;
     return s->quota != NULL;
 }
 

@@ -115,6 +115,7 @@ struct slice access_host_of(const char *peer)
 enum auth_backend_kind access_queried_backend(const struct principal *p)
 {
     CHECK(p->query.size);
+    if (p->query.data[0] == AUTH_PASSWORD_LETTER[0]) return AUTH_BACKEND_INTERNAL;
     if (p->query.data[0] == TOKEN_REQUEST_KEYS) return AUTH_BACKEND_OAUTH2;
     return p->query.data[0] == AUTH_LDAP_LETTER[0] ? AUTH_BACKEND_LDAP : AUTH_BACKEND_HTTP;
 }

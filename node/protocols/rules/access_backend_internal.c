@@ -21,6 +21,8 @@ static enum auth_word authenticate(struct principal *p, const struct credentials
     const struct backend *backend = p->backend;
     (void)identity;
     if (c->scram) return decide(proof_fits(p, c) && backend->admit(backend->self, c->user, p->loopback));
+    if (!c->certificate && auth_ask_password(access_auth(p), c->user, c->password, &p->query))
+        return backend->may_come(backend->self, c->user, p->loopback) ? access_cached_reply(p, NULL) : AUTH_NO;
     return decide(c->certificate ? backend->admit(backend->self, c->user, p->loopback)
                                  : backend->login(backend->self, c->user, c->password, p->loopback));
 }
@@ -30,8 +32,11 @@ bool access_is_internal_login(const struct principal *p, const struct credential
     for (size_t i = 0; i < p->settings->auth_chain_count; i++) {
         if (p->settings->auth_chain[i].authn != AUTH_BACKEND_INTERNAL) continue;
         if (i == 0 && p->settings->auth_chain[i].authz == AUTH_BACKEND_INTERNAL) return false; /* It has refused. */
-        return c->certificate ? auth_has_user(access_auth(p), c->user)
-                              : auth_password_fits(access_auth(p), c->user, c->password);
+        if (c->certificate) return auth_has_user(access_auth(p), c->user);
+        struct buf question = {0};
+        bool is_slow = auth_ask_password(access_auth(p), c->user, c->password, &question);
+        buf_close(&question);
+        return is_slow || auth_password_fits(access_auth(p), c->user, c->password);
     }
     return false;
 }

@@ -53,7 +53,8 @@ static inline bool access_is_own_name(const struct principal *p, struct slice na
     return slice_equal(name, access_user(p)) || (name.size && slice_equal(name, buf_slice(&p->identity.given_name)));
 }
 
-/* Returns true if the internal backend is in use and accepts the credentials, so that the login can do without others. */
+/* Returns true if the internal backend is in use and accepts the credentials, so that the login can do without others.
+ * A password that is slow to check is assumed to fit, so the result may only shorten a wait. */
 bool access_is_internal_login(const struct principal *p, const struct credentials *c);
 
 /* Begins to watch the permissions of a connection that has just been opened. */

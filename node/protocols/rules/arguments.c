@@ -186,8 +186,14 @@ enum rule_result arguments_check_queue(struct principal *p, struct slice queue, 
     return deduplicates ? check_size(arguments, "x-cache-size", EXCHANGE_WINDOW_MAX, refusal) : RULE_DONE;
 }
 
+static const char initial_offset[] = "x-stream-initial-offset";
+
 enum rule_result arguments_check_stream_sizes(struct slice arguments, struct refusal *refusal)
 {
+    struct amqp_value given;
+    int64_t offset;
+    if (amqp_table_find(arguments, initial_offset, &given) && (!amqp_table_find_integer(arguments, initial_offset, &offset) || offset))
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid arg '%s': a stream always begins at offset 0", initial_offset);
     FOR_SETTINGS(row) {
         int64_t size;
         if (!row->bound_text || !amqp_table_find_integer(arguments, row->argument, &size)) continue;
@@ -322,6 +328,7 @@ void arguments_put_stream(struct buf *table, bool (*find)(void *arg, const char 
     struct slice text;
     int64_t number;
     amqp_table_put_string(table, "x-queue-type", slice_str("stream"));
+    if (find(arg, initial_offset, &text) && !slice_is(text, "0")) amqp_table_put_string(table, initial_offset, text); /* It is refused. */
     FOR_SETTINGS(row) {
         if (!row->argument || !(row->flags & IN_STREAM_POLICY) || !find(arg, row->argument, &text)) continue;
         if (arguments_parse_digits(text, &number)) amqp_table_put_integer(table, row->argument, number);

@@ -16,6 +16,8 @@
 
 static const char generated_prefix[] = "amq.gen-";
 
+enum { NAME_PREFIX_MAX = 64 }; /* bytes of x-name-prefix, as in RabbitMQ */
+
 static const struct queue_record *look_up(const struct principal *p, struct slice name)
 {
     return access_find_queue(p, name);
@@ -113,6 +115,25 @@ void declare_place_queue(const struct principal *p, struct topology_command *com
 
 /* --- Declaring --- */
 
+/* Appends the start of a generated name to `prefix`, as a C string. The names of the broker's own queues stay reserved. */
+static enum rule_result choose_prefix(const struct queue_request *request, struct buf *prefix, struct refusal *refusal)
+{
+    uint8_t space[TOPOLOGY_NAME_MAX];
+    struct slice given;
+    if (request->generated_prefix || !amqp_table_find_string(request->arguments, "x-name-prefix", &given) || !given.size) {
+        buf_printf(prefix, "%s", request->generated_prefix ? request->generated_prefix : generated_prefix);
+        return RULE_DONE;
+    }
+    if (given.size > NAME_PREFIX_MAX)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "Queue name prefix '%.*s' exceeds the %d-byte limit", SLICE_ARG(given),
+                           NAME_PREFIX_MAX);
+    given = declare_strip_name(given, space);
+    if (declare_name_is_reserved(given) && !split_begins(given, "amq.gen"))
+        return rule_refuse(refusal, REFUSED_ACCESS, "queue name '%.*s' contains reserved prefix 'amq.*'", SLICE_ARG(given));
+    buf_printf(prefix, "%.*s-", SLICE_ARG(given));
+    return RULE_DONE;
+}
+
 /* A repeated request has to use the same generated name, because the HTTP auth backend was asked about that name. */
 static enum rule_result choose_name(struct principal *p, const struct queue_request *request, struct declare_plan *plan,
                                     struct refusal *refusal)
@@ -127,9 +148,11 @@ static enum rule_result choose_name(struct principal *p, const struct queue_requ
     if (queue_arguments_of_log(request->arguments))
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "Cannot declare a server-named queue for type rabbit_stream_queue");
-    const char *prefix = request->generated_prefix ? request->generated_prefix : generated_prefix;
+    struct buf prefix = {0};
+    if (choose_prefix(request, &prefix, refusal) != RULE_DONE) return RULE_REFUSED;
     *name = p->generated_name.size ? declare_strip_name(buf_slice(&p->generated_name), plan->name)
-                                   : declare_generate_name(p, prefix, plan->name);
+                                   : declare_generate_name(p, (const char *)prefix.data, plan->name);
+    buf_close(&prefix);
     buf_close(&p->generated_name);
     return RULE_DONE;
 }

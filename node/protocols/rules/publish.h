@@ -64,7 +64,7 @@ struct outgoing {
  * until the publisher's next message or the next change of the topology. Do not copy a plan. */
 struct publish_plan {
     struct outgoing message;
-    struct buf properties;
+    struct buf properties, stamped;
     struct amqp_marks marks;
     struct amqp_half half;
     struct enqueue_half half_command;

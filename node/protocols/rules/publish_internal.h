@@ -38,6 +38,11 @@ enum rule_result publish_check_properties(const struct principal *p, const struc
 /* Gives the planned message the properties that consumers see: without BCC, and with the real reply-to address. */
 void publish_rewrite_properties(const struct publish_request *request, struct publish_plan *plan);
 
+/* --- publish_stamp.c --- */
+
+/* Puts the time of arrival into the planned message, which then borrows from `plan->stamped`. */
+void publish_stamp(const struct session_settings *settings, struct publish_plan *plan);
+
 /* --- publish_origin.c --- */
 
 /* Gives a message its original exchange and routing key if a link brings it to the federated queue of an MQTT

@@ -42,6 +42,8 @@ struct session_settings {
     const char *mechanisms;              /* "PLAIN AMQPLAIN EXTERNAL"; NULL: the first two */
     struct slice salt_secret;                       /* For scram_invent(). All nodes should have the same. */
     bool strict_permissions;             /* Topic permissions also apply to forwarded messages. */
+    bool stamps_messages;                /* They get their time of arrival, */
+    bool overwrites_timestamps;          /* even if the publisher has set one. */
     bool serves_kafka;                   /* The node has a Kafka listener. */
     bool compares_labels;           /* a queue declared again with another x-queue-type, mode or version is refused */
     const char *default_queue_type; /* of a queue that names none, in a vhost that names none; NULL or "": none */

@@ -5,6 +5,7 @@
 #include "node/runtime/shard/shard_internal.h"
 
 static const struct outside_provider *const providers[AUTH_BACKEND_COUNT] = {
+    [AUTH_BACKEND_INTERNAL] = &outside_password,
     [AUTH_BACKEND_HTTP] = &outside_http,
     [AUTH_BACKEND_LDAP] = &outside_ldap,
     [AUTH_BACKEND_OAUTH2] = &outside_oauth2,
@@ -13,7 +14,6 @@ static const struct outside_provider *const providers[AUTH_BACKEND_COUNT] = {
 struct outside {
     struct auth_chain_entry chain[CONFIG_LIST_MAX];
     void *opened[AUTH_BACKEND_COUNT]; /* NULL: the chain does not use this provider. */
-    bool any_opened;
 };
 
 struct outside_request {
@@ -39,9 +39,8 @@ int outside_open(struct outside **out, const struct config *c, struct node_setti
     struct outside *o = mem_zalloc(sizeof *o);
     *out = NULL;
     for (enum auth_backend_kind kind = AUTH_BACKEND_INTERNAL; kind < AUTH_BACKEND_COUNT; kind++) {
-        if (!providers[kind] || !config_uses_backend(c, kind)) continue;
+        if (!providers[kind] || (kind != AUTH_BACKEND_INTERNAL && !config_uses_backend(c, kind))) continue;
         int code = providers[kind]->open(&o->opened[kind], c, settings, err);
-        o->any_opened = true;
         if (!code) continue;
         o->opened[kind] = NULL;
         outside_close(o);
@@ -137,7 +136,7 @@ void outside_answers_end(struct outside_answers *all)
 
 void outside_take(struct shard *s)
 {
-    if (!s->settings->outside || !s->settings->outside->any_opened) return;
+    if (!s->settings->outside) return;
     for (struct outside_request *a; (a = pop(s->outside_answers));) {
         broker_outside_learn(shard_broker(s), a->key, a->word, buf_slice(&a->tags), a->keep_ms);
         broker_outside_answered(shard_broker(s), a->id);

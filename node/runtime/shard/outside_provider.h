@@ -34,6 +34,6 @@ struct outside_provider {
 };
 
 extern const struct outside_provider outside_ldap, outside_http;
-extern const struct outside_provider outside_oauth2;
+extern const struct outside_provider outside_oauth2, outside_password;
 
 #endif

@@ -142,6 +142,8 @@ void settings_fill(struct node_settings *s, const struct config *c)
                     .queue_defaults = c->queue_defaults,
                     .compares_labels = !c->relaxed_redeclare,
                     .strict_permissions = c->strict_permissions,
+                    .stamps_messages = *c->timestamp_overwrite,
+                    .overwrites_timestamps = !strcmp(c->timestamp_overwrite, "true"),
                     .serves_kafka = kafka_has_listener(c),
                     .text_bodies = c->amqp10.text_bodies,
                     .product = c->product_name,

@@ -237,7 +237,8 @@ static void values_are_checked(void **state)
     } cases[] = {
         {REGISTRY_USER, "{\"hashing_algorithm\":\"rot13\",\"password_hash\":\"\",\"tags\":[]}",
          "Validation failed\n\nhashing_algorithm should be one of [rabbit_password_hashing_sha256,"
-         "rabbit_password_hashing_sha512,rabbit_password_hashing_md5], actually was <<\"rot13\">>\n"},
+         "rabbit_password_hashing_sha512,rabbit_password_hashing_md5,rabbit_password_hashing_pbkdf2_sha256], "
+         "actually was <<\"rot13\">>\n"},
         {REGISTRY_USER, "{\"hashing_algorithm\":\"rabbit_password_hashing_md5\",\"tags\":[]}",
          "Validation failed\n\nKey \"password_hash\" not found in n\n"},
         {REGISTRY_USER, "{\"hashing_algorithm\":\"rabbit_password_hashing_md5\",\"password_hash\":\"\",\"tags\":\"x\"}",
