@@ -142,8 +142,13 @@ def test_each_column_asks_for_its_fields():
         def differing(kind, table):
             whole = api.get(f"/{kind}")
             assert whole
-            return [column for column in table if [table[column](item, column) for item in whole] != [
-                table[column](item, column) for item in api.get(f"/{kind}?columns={','.join(columns.fields_of(table, [column]))}")]]
+
+            def shown(column, items):
+                values = [table[column](item, column) for item in items]
+                return [bool(value) for value in values] if column.endswith("_age_seconds") else values  # Ages grow between requests.
+
+            return [column for column in table if shown(column, whole) != shown(
+                column, api.get(f"/{kind}?columns={','.join(columns.fields_of(table, [column]))}"))]
 
         for kind, table in tables.items():
             kit.wait_for(f"the columns of {kind} agree", lambda: not differing(kind, table))
