@@ -22,7 +22,7 @@ import rooms
 from wrap import wrap
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
-NOT_HERE = {"log.exchange"}   # keys that pages name to say that they are missing
+NOT_HERE = {"log.exchange", "management.listeners.*", "prometheus.listeners.*"}   # keys that pages name to say that they are missing
 SOURCES = {".c", ".h", ".py", ".js"}
 TABLES_END = "<!-- end of tables -->\n"
 LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")

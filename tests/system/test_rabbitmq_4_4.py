@@ -85,7 +85,7 @@ def test_pbkdf2():
                 longest = max(longest, time.monotonic() - before)
             assert [login.result() for login in logins] == [True] * 8 + [False] * 2
             kit.check_duration("a reply during the logins", longest, max(0.25, (time.monotonic() - started) / 4))
-        api.put("/users/shop", {"password": "second", "tags": ""})
+        api.put("/users/shop", {"password": "second", "tags": ""}, expect=204)
         assert not logs_in(node, "shop", "first"), "the cached result outlives the password"
         assert logs_in(node, "shop", "second")
         api.put("/users/shop", {"password_hash": "AAAA", "hashing_algorithm": PBKDF2, "tags": ""}, expect=400)

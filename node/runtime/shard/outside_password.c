@@ -1,6 +1,7 @@
 /* Checks passwords against PBKDF2 hashes. One check takes about a tenth of a second, so it runs on a thread that exists while
  * checks are waiting. Clients with the same password share a check, and the shards cache its result. */
 #include <pthread.h>
+#include <stdio.h>
 
 #include "base/list.h"
 #include "base/mem.h"
@@ -79,14 +80,15 @@ static struct check *find_or_start(struct checker *c, struct slice question)
 
 static void ask(void *self, struct slice question, struct outside_request *request)
 {
-    static const struct outside_result busy = {
-        .word = AUTH_FAILED, .keep_ms = KEEP_OTHER_MS, .warning = "auth password_check_refused reason=\"too many logins are waiting\""};
     struct checker *c = self;
     pthread_mutex_lock(&c->lock);
     struct check *check = find_or_start(c, question);
     if (check) buf_put(&check->requests, (const void *)&request, sizeof(void *));
     pthread_mutex_unlock(&c->lock);
-    if (!check) outside_reply(request, &busy);
+    if (check) return;
+    char warning[64];
+    snprintf(warning, sizeof warning, "auth password_check_refused waiting=%d", CHECKS_MAX);
+    outside_reply(request, &(struct outside_result){.word = AUTH_FAILED, .keep_ms = KEEP_OTHER_MS, .warning = warning});
 }
 
 static int open_checker(void **self, const struct config *config, struct node_settings *settings, struct err *err)
