@@ -1,6 +1,7 @@
 #include "node/cluster/control/preferred_leader.h"
 
 #include "node/cluster/control/control_internal.h"
+#include "node/queue/leader/meta_wait.h"
 
 void broker_leader_preference(const struct broker *b, struct leader_preference *preference)
 {
@@ -23,6 +24,11 @@ uint8_t broker_preferred_leader(const struct broker *b, uint32_t group)
     broker_leader_preference(b, &preference);
     broker_leader_line(b, &preference, group, &line);
     return line.count ? line.nodes[0] : 0;
+}
+
+bool broker_handover_delays_replies(const struct broker *b, uint32_t group)
+{
+    return b->hosts[group] && meta_wait_is_overdue(b->hosts[group]);
 }
 
 void broker_record_leader_preference(struct broker *b)

@@ -10,6 +10,7 @@
 
 enum { SUSPENDING_MS = 1000 }; /* from a missed heartbeat until a node has suspended its limits */
 enum { LEASE_WAIT_MS = TOPOLOGY_LEASE_MS + 10 }; /* The clocks of two nodes do not run at exactly the same speed. */
+enum { OVERDUE_MS = 250 }; /* With a handover and TOPOLOGY_LAG_MS, this is the 1.5 s that a declaration may take. */
 
 struct held {
     struct list link;
@@ -251,6 +252,11 @@ void meta_wait_tick(struct host *h)
 {
     note_election(h);
     release_due(h);
+}
+
+bool meta_wait_is_overdue(const struct host *h)
+{
+    return !list_empty(&h->held) && h->broker->now_ms >= LIST_ITEM(h->held.next, struct held, link)->since_ms + OVERDUE_MS;
 }
 
 uint64_t meta_wait_deadline_ms(const struct host *h)

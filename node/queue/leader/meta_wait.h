@@ -25,6 +25,10 @@ bool meta_wait_grant_lease(struct host *h, uint8_t node);
 /* Returns when the next held reply stops waiting for a node, or UINT64_MAX. Call meta_wait_tick() then. */
 uint64_t meta_wait_deadline_ms(const struct host *h);
 
+/* Returns true if a reply has waited so long for a node that the next leader, whose wait would begin again, could not give
+ * it within an election and half a second. */
+bool meta_wait_is_overdue(const struct host *h);
+
 /* Notes when this replica of the meta group last heard its leader. If it is elected next, the wait for that node has
  * begun then. After its election, notes when the leases of earlier leaders end. Call it in every turn. */
 void meta_wait_note_leader(struct host *h);

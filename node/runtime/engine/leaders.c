@@ -99,6 +99,7 @@ static bool offer(struct engine *e, const struct choice *c, uint8_t node)
 {
     /* All leaders stay on the servers that have everything, until the others have caught up in every group. */
     if (engine_degraded_groups_any(e)) return false;
+    if (broker_handover_delays_replies(e->broker, (uint32_t)(c->replica - e->groups))) return false;
     /* The next leader would start a replica's catch-up again. That loses little just after a failover, when the replica
      * that is behind is usually the former leader, stalled or cut off. */
     bool is_urgent = c->preference->weight[node] && e->now_ms < c->replica->followed_ms + NEW_LEADER_MS;
