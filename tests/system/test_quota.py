@@ -36,7 +36,7 @@ def test_blocks_one_vhost() -> None:
         kit.wait_for("the queue's shard has the reports too",
                      lambda: api.get(f"/queues/%2F/{queues[0]}")["vhost_storage_quota"]["reached"])
         kit.wait_for("explain names the quota",
-                     lambda: "its publishers are blocked" in Tools(cluster).run("warrenctl", "explain", "queue", queues[0]))
+                     lambda: "Its publishers are blocked" in Tools(cluster).run("warrenctl", "explain", "queue", queues[0]))
         with kit.connected(second) as publisher, kit.connected(second, vhost="other") as other, kit.connected(first) as consumer:
             books = kit.Publisher(publisher)
             books.send(queues[0], b"waits")

@@ -21,12 +21,12 @@ static void check_vhosts(struct shard *s, void *arg)
         struct condition c = {FINDING_VHOST_BLOCKED, vhost->name, vhost->name};
         struct quota_usage quota = quota_usage_of(b, vhost->name);
         if (quota.is_reached) {
-            round_report(w->round, c, "The vhost has reached its storage quota of %" PRId64 " bytes, so its publishers are blocked.",
+            round_report(w->round, c, "The vhost has reached its storage quota of %" PRId64 " bytes. Its publishers are blocked.",
                          quota.limit_bytes);
         } else if (quota_holds_for_memory(b, vhost->name)) {
             c.remedy = "Let consumers shorten its queues, or give the nodes more memory.";
             c.manual = "operate/memory.md#a-vhost-that-grows";
-            round_report(w->round, c, "The vhost takes most of a node's free memory, so its publishers are blocked.");
+            round_report(w->round, c, "The vhost takes most of a node's free memory. Its publishers are blocked.");
         }
     }
     w->has_more = vhost != NULL;
