@@ -2,6 +2,7 @@
 #include "base/hash.h"
 #include "node/queue/machine/core/compat.h"
 #include "node/queue/machine/queues/page.h"
+#include "node/queue/machine/queues/timeline.h"
 #include "node/queue/machine/walk.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
@@ -80,7 +81,7 @@ static void hundreds_of_short_backlogs_are_packed(void **state)
     uint64_t packed_bytes = stat_of(b, SHORT_QUEUES).held_bytes;
     put_message(begin(b, 0), &(uint64_t){SHORT_QUEUES}, 1, (struct message){"new"});
     end(b, 0);
-    assert_in_range(stat_of(b, SHORT_QUEUES).held_bytes, packed_bytes, packed_bytes + (5 * sizeof(struct slot)));
+    assert_in_range(stat_of(b, SHORT_QUEUES).held_bytes, packed_bytes, packed_bytes + (5 * sizeof(struct slot)) + sizeof(struct time_mark));
     expect_all(b, COUNT);
 }
 
