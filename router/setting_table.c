@@ -325,7 +325,7 @@ bool setting_is_same(const struct setting_row *row, const struct queue_settings 
     if (row->type == VALUE_DELAYS) return !memcmp(&a->retry_delays, &b->retry_delays, sizeof a->retry_delays);
     if (!setting_is_string(row)) return setting_get(row, a) == setting_get(row, b);
     struct slice left = setting_get_text(row, a), right = setting_get_text(row, b);
-    return !left.data == !right.data && slice_equal(left, right);
+    return left.data && right.data ? slice_equal(left, right) : left.data == right.data;
 }
 
 void setting_set(const struct setting_row *row, struct queue_settings *settings, int64_t number, struct slice text)
