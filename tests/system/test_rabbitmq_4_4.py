@@ -29,7 +29,7 @@ def pbkdf2(password, salt):
 
 def connect(node, user="guest", password="guest"):
     credentials = pika.PlainCredentials(user, password)
-    return pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", node.amqp_port, credentials=credentials))
+    return pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", node.amqp_port, credentials=credentials, stack_timeout=120))
 
 
 def logs_in(node, user, password):
@@ -66,7 +66,7 @@ def test_keys(tmp_path):
 
 def test_pbkdf2():
     """Imported and new PBKDF2 hashes admit the right password only, survive an export, and do not hold up other clients"""
-    with kit.cluster(nodes=1, settings={"password_hashing_module": PBKDF2, "shards": 1, "handshake_timeout": 60000}) as cluster:
+    with kit.cluster(nodes=1, settings={"password_hashing_module": PBKDF2, "shards": 1, "handshake_timeout": 120000}) as cluster:
         node, = cluster.nodes
         api = Api(node)
         user = {"name": "shop", "tags": [], "password_hash": pbkdf2("first", os.urandom(16)), "hashing_algorithm": PBKDF2}

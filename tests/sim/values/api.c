@@ -4,7 +4,9 @@
 #include <errno.h>
 
 #include "node/formats/json/json_amqp.h"
+#include "node/http/api/families.h"
 #include "node/http/request/budget.h"
+#include "node/http/state/peers.h"
 #include "node/queue/port/events.h"
 #include "node/queue/port/port.h"
 #include "node/runtime/link_runner/runner.h"
@@ -195,4 +197,17 @@ struct object_budget *shard_object_budget(struct shard *s)
     static struct object_budget unlimited = {.totals = &totals};
     (void)s;
     return &unlimited;
+}
+
+/* --- node/http --- */
+
+/* A simulated node gathers no statistics, so an import does not know how many messages a new limit affects. */
+void queues_here(struct http *h, const struct view *v, struct slice ids, struct sink sink)
+{
+    (void)h, (void)v, (void)ids, (void)sink;
+}
+
+void peers_each(struct request *r, const char *question, struct slice detail, struct sink sink)
+{
+    (void)r, (void)question, (void)detail, (void)sink;
 }
