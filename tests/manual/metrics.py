@@ -68,6 +68,7 @@ LABELS = (
     ("warren_build_info", "version commit level"),
     ("warren_certificate_not_after_seconds", "protocol address"),
     ("warren_downstream_.*", "vhost exchange downstream"),
+    ("warren_findings", "kind severity"),
     ("warren_group_queues", "group"),
     ("warren_kafka_group_partition_.*", "vhost consumer_group topic partition"),
     ("warren_kafka_group_lag", "vhost consumer_group topic"),
