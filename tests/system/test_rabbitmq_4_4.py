@@ -64,6 +64,7 @@ def test_keys(tmp_path):
     assert check("amqp_client.ssl_options.verify = verify_peer").returncode == 0
 
 
+@pytest.mark.limit(180)
 def test_pbkdf2():
     """Imported and new PBKDF2 hashes admit the right password only, survive an export, and do not hold up other clients"""
     with kit.cluster(nodes=1, settings={"password_hashing_module": PBKDF2, "shards": 1, "handshake_timeout": 120000}) as cluster:
@@ -89,7 +90,7 @@ def test_pbkdf2():
         assert not logs_in(node, "shop", "first"), "the cached result outlives the password"
         assert logs_in(node, "shop", "second")
         api.put("/users/shop", {"password_hash": "AAAA", "hashing_algorithm": PBKDF2, "tags": ""}, expect=400)
-        made = api.post("/auth/hash_password", {"password": "third"}, expect=200)["ok"]
+        made = api.post("/auth/hash_password", {"password": "third"}, expect=200).json["ok"]
         assert made == pbkdf2("third", base64.b64decode(made)[:16])
         api.post("/auth/hash_password", {}, expect=400)
 
