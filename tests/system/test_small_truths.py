@@ -40,7 +40,7 @@ def test_a_declaration_is_compared_with_what_is_in_force():
         assert "received '3' but current is '1'" in refusal["reason"], refusal["reason"]
         safe = {"durable": True, "arguments": {"x-dead-letter-strategy": "at-least-once"}}
         api.put(path, safe, expect=400)
-        api.post("/definitions", {"queues": [{"name": "single", "vhost": "/", **safe}]}, expect=204)
+        api.post("/definitions", {"queues": [{"name": "single", "vhost": "/", **safe}]}, expect=200)  # The queue keeps its own arguments.
         api.put("/policies/%2F/safe", {"pattern": "single", "definition": {"dead-letter-strategy": "at-least-once"}})
         api.put(path, safe, expect=204)
 
