@@ -127,7 +127,7 @@ struct config_kafka {
     char vhost[CONFIG_TEXT_MAX], default_user[CONFIG_TEXT_MAX], default_pass[CONFIG_TEXT_MAX];
     bool allow_anonymous, ssl_cert_login, ignores_colons, creates_topics;
     int64_t port, tls_port, connection_max, default_partitions, request_size_max, initial_rebalance_delay_ms;
-    int64_t default_retention_ms, default_retention_bytes, offsets_retention_minutes;
+    int64_t default_retention_ms, default_retention_bytes, offsets_retention_minutes, consumer_session_timeout_ms;
 };
 
 struct config_amqp10 {

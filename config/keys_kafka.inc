@@ -53,3 +53,6 @@
  "The maximum size of a request after the login, in bytes. A larger one closes the connection."},
 {"kafka.initial_rebalance_delay_ms", KEY_INTEGER, AT(kafka.initial_rebalance_delay_ms), "1000", 0, 60000,
  "How long an empty consumer group waits for more members after the first has joined."},
+{"kafka.consumer_session_timeout_ms", KEY_INTEGER, AT(kafka.consumer_session_timeout_ms), "45000", 1000, 1800000,
+ "How long a silent consumer with `group.protocol=consumer` keeps its partitions. It is told to send 15 heartbeats in "
+ "that time."},

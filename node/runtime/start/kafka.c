@@ -23,6 +23,7 @@ struct kafka_settings kafka_settings_of(const struct config *c, atomic_uint *con
         .default_retention_bytes = kafka->default_retention_bytes,
         .request_size_max = (uint32_t)kafka->request_size_max,
         .initial_rebalance_delay_ms = (uint32_t)kafka->initial_rebalance_delay_ms,
+        .consumer_session_timeout_ms = (uint32_t)kafka->consumer_session_timeout_ms,
         .offsets_retention_minutes = (uint32_t)kafka->offsets_retention_minutes,
         .connection_max = (uint32_t)kafka->connection_max,
         .connections = connections};

@@ -18,6 +18,7 @@ struct kafka_settings {
     int64_t default_retention_ms, default_retention_bytes; /* Of new topics. 0 or less: no limit. */
     uint32_t request_size_max; /* After the login, in bytes. */
     uint32_t initial_rebalance_delay_ms;
+    uint32_t consumer_session_timeout_ms; /* of members with the consumer protocol */
     uint32_t offsets_retention_minutes; /* 0: for ever */
     uint32_t connection_max;  /* 0: no limit. */
     atomic_uint *connections; /* Shared by all shards. Used only if there is a limit. */
