@@ -275,7 +275,7 @@ def test_routine_work(tmp_path: pathlib.Path) -> None:
         wait_until_calm(prometheus)
         prometheus.check_nothing_critical()
         prometheus.history = []
-        prometheus.expect({"NodeDrained"}, minutes=61)
+        prometheus.expect({"NodeDrained", "MessagesOld"}, minutes=61)       # Nobody consumes the message in q.
 
 
 def test_witness() -> None:

@@ -16,6 +16,7 @@ from ctl.cli.call import Call
 from ctl.client.api import Api as ToolApi
 
 SHOVEL = '{"src-uri": "amqp://", "src-queue": "a", "dest-uri": "amqp://", "dest-queue": "b"}'
+SEARCH = ("POST", "/api/messages/%2F/search")      # It only reads, and is a POST because its filter is a document.
 # Each succeeds after those before it. Quotes are not special, and ~ stands for SHOVEL.
 ACCEPTED = """add_user app secret; change_password app other; clear_password app; set_user_tags app monitoring
 set_user_limits app {"max-connections":5}; clear_user_limits app all; add_vhost shop; set_vhost_tags shop a
@@ -93,5 +94,6 @@ def test_every_command(node, monkeypatch):
         code, said = run(f"http://{node.host}:{node.http_port}", "--dry-run", "--timeout", "0.3", name, *words)
         if not is_supported:
             assert code == USAGE and "has no dry run" in said and not sent, (name, said)
-        changes = [(method, path) for method, path in sent if method != "GET" and not path.startswith("/api/dry-run/")]
+        changes = [(method, path) for method, path in sent
+                   if method != "GET" and (method, path) != SEARCH and not path.startswith("/api/dry-run/")]
         assert not changes, f"{name} sent {json.dumps(changes)}"

@@ -29,10 +29,12 @@ class Page(html.parser.HTMLParser):
 
 
 def broken_links(site: pathlib.Path) -> list[str]:
-    """Also reports what a page would load from another host, and the links of the management page's problems."""
+    """Also reports what a page would load from another host, and the links of findings and of the management page's notes."""
     pages = {path: Page(path) for path in site.rglob("*.html")}
     links = [(path, target) for path, page in pages.items() for target in page.loads + [link for link in page.links if "://" not in link]]
-    of_problems = re.findall(r'"([\w/-]+\.html[\w#-]*)"', (ROOT / "node/http/page/troubles.js").read_text(encoding="utf-8"))
+    sources = [*ROOT.glob("node/http/findings/*.c"), ROOT / "node/http/page/troubles.js", ROOT / "node/http/page/standby.js"]
+    of_problems = [f"{page}.html{anchor}" for source in sources
+                   for page, anchor in re.findall(r'"([\w/-]+)\.(?:html|md)(#[\w-]+)?"', source.read_text(encoding="utf-8"))]
     assert len(pages) > 100 and len(of_problems) > 10
     broken = []
     for path, target in links + [(site / "index.html", target) for target in of_problems]:
