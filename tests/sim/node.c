@@ -1,5 +1,6 @@
 /* A node: the shipped engines of its shards (node/runtime/engine), with our executors, disk, network and clock. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "node/queue/port/pace.h"
 #include "replication/link/link.h"
@@ -207,7 +208,8 @@ static void io_epoch_taken(void *self, uint32_t epoch)
 static void io_take(void *self, struct mail *m)
 {
     (void)self;
-    mail_destroy(m);
+    (void)m;
+    abort(); /* Only a real shard sends such mail, and takes it for a socket or an alarm. */
 }
 
 static void io_nothing(void *self)

@@ -24,7 +24,7 @@ struct tokens;  /* replication/link/tokens.h */
 
 enum {
     ENGINE_RING_CAPACITY = 4096, /* mails on their way between two shards; beyond, the sender stops reading sockets */
-    ENGINE_MAIL = 64,            /* mail between shards from this type on is not the engine's: engine_io.take */
+    ENGINE_MAIL = MAIL_TYPES,    /* mail between shards from this type on is not the engine's: engine_io.take */
 };
 
 /* Frames on a link, as far as they are the engine's. */

@@ -91,6 +91,8 @@ int swarm_command(const char *program, const struct sim_options *options, uint64
         if (one.kafka) printf(one.transactions ? " --transactions" : " --kafka");
         if (one.witness) printf(" --witness");
         if (one.wipes) printf(" --wipes %u", one.wipes);
+        if (one.queue_moves) printf(" --queue-moves");
+        if (one.scenario) printf(" --scenario %s", one.scenario);
         printf("\n");
         return code;
     }
