@@ -1,10 +1,14 @@
 """A message is delayed on any queue, and is replaced, cancelled or sent early by its key."""
 
+import contextlib
 import time
+import uuid
 
 import amqp
 import kit
 import mqtt_kit
+import proton
+import proton.utils
 import pytest
 import stomp_kit
 from auth_kit import allow_topics, make_limited_user
@@ -16,6 +20,7 @@ from queue_kit import wait_ready
 
 HOUR_MS = 3600000
 IN_RUNS = 17000  # More than a Raft group keeps in memory.
+CHECKPOINTING = {"cluster.groups": 1, "checkpoint.log_bytes": "256KiB"}
 
 
 def keyed(key, delay_ms=HOUR_MS):
@@ -106,6 +111,52 @@ def test_amqp():
                 kit.publish(other, "orders", [b"refused"], headers=headers)
 
 
+def test_if_empty():
+    """A queue counts as empty once its messages are cancelled, replaced or delivered, while those of another queue still wait"""
+    with kit.cluster(nodes=1, settings=CHECKPOINTING) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
+        node, api = set_up(cluster)
+        ctl = Ctl(node.http_port)
+        api.put("/queues/%2F/other", {"durable": True})
+        kit.publish(connection, "other", [b"waits"], headers=keyed("paid"))
+        for key in "paid", "paid", "sent", "sooner":
+            kit.publish(connection, "orders", [key.encode()], headers=keyed(key))
+        kit.publish(connection, "orders", [b"plain"], headers={"x-opt-delivery-delay": HOUR_MS})
+        kit.publish(connection, "orders", [b"sooner"], headers=keyed("sooner", 1))
+        assert ask(connection, "send", "sent") == 1
+        assert sorted(drain(connection, 2)) == [b"sent", b"sooner"]
+        ctl("cancel_delayed_message", "--id", listed(ctl, "id")[-1])
+        fill_segments(cluster, "queue", [b"other"])  # It causes checkpoints.
+        kit.kill_and_start(cluster, node)
+        api.delete("/queues/%2F/orders?if-empty=true", expect=400)
+        ctl("cancel_delayed_message", "--routing-key", "orders", "--key", "paid")
+        api.delete("/queues/%2F/orders?if-empty=true", expect=204)
+        api.delete("/queues/%2F/other?if-empty=true", expect=400)
+
+
+@pytest.mark.parametrize("section", ["annotations", "properties"])
+def test_amqp10(section):
+    """Annotations and application properties schedule, replace, cancel and send a message; a late cancellation is rejected"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node, api = set_up(cluster)
+        url = f"amqp://guest:guest@127.0.0.1:{node.amqp_port}"
+        with contextlib.closing(proton.utils.BlockingConnection(url, timeout=kit.PATIENCE, allow_insecure_mechs=True)) as client:
+            sender, order = client.create_sender("/queues/orders"), uuid.uuid4()
+
+            def is_accepted(headers, body=None):
+                named = {proton.symbol(name) if section == "annotations" else name: value for name, value in headers.items()}
+                message = proton.Message(body, inferred=True, durable=True, **{section: named})
+                return sender.send(message, error_states=[]).remote_state == proton.Delivery.ACCEPTED
+
+            for body, key in (b"first", proton.ulong(7)), (b"second", "7"), (b"paid", proton.symbol("paid")), (b"uuid", order):
+                assert is_accepted(keyed(key), body)
+            assert [is_accepted({"x-schedule-cancel": key}) for key in ("paid", "paid", order, order)] == [True, False, True, False]
+            assert is_accepted({"x-schedule-send": 7})
+            assert drain(connection, 1) == [b"second"]
+            assert is_accepted(keyed("shared"), b"for another protocol")
+            assert ask(connection, "cancel", "shared") == 1
+        check_removed(api, cancelled=3, replaced=1)
+
+
 def test_stomp():
     """STOMP's headers schedule and cancel a message"""
     with stomp_kit.stomp_cluster() as cluster, kit.connected(cluster.nodes[0]) as connection:
@@ -131,12 +182,13 @@ def test_mqtt():
         assert ask(connection, "send", "a", "b", exchange="amq.topic") == 1
         assert drain(connection, 1) == [b"b"]
         check_removed(api, cancelled=1)
+        assert mqtt_kit.code_of(lambda: client.publish("orders", b"", qos=1, user_properties=[("x-schedule-cancel", "a")])) == 0x97
         assert mqtt_kit.code_of(lambda: client.publish("orders", b"", qos=1, retain=True, user_properties=[("x-schedule-key", "a")]))
 
 
 def test_keys_on_disk():
     """Keys in segments survive a crash, and their messages are replaced, sent and cancelled"""
-    with kit.cluster(nodes=1, settings={"cluster.groups": 1, "checkpoint.log_bytes": "256KiB"}) as cluster:
+    with kit.cluster(nodes=1, settings=CHECKPOINTING) as cluster:
         node, api = set_up(cluster)
         with kit.connected(node) as connection:
             publisher = kit.Publisher(connection)

@@ -26,20 +26,29 @@ static bool is_outdated(const struct queue_machine *m, const struct recall_entry
     return e->value <= m->now_ms && e->value < delayed_next(m).due_ms;
 }
 
+static void remove_queue(struct forwarding_state *state, struct recall_entry *e)
+{
+    recall_remove(&state->awaited_counts, recall_find(&state->awaited_counts, slice_of(e->key, e->size)));
+    recall_remove(&state->awaited, e);
+}
+
 static void note_queue(struct queue_machine *m, struct slice vhost, struct slice queue, uint64_t due_ms)
 {
-    struct recall *awaited = &m->forwarding->awaited;
+    struct recall *awaited = &m->forwarding->awaited, *counts = &m->forwarding->awaited_counts;
     uint8_t space[KEY_MAX];
     if (queue.size > UINT8_MAX) return; /* No queue has such a name. */
     for (unsigned i = 0; i < CHECKS_PER_NOTE && recall_count(awaited); i++) {
         struct recall_entry *oldest = recall_oldest(awaited);
-        if (is_outdated(m, oldest)) recall_remove(awaited, oldest);
+        if (is_outdated(m, oldest)) remove_queue(m->forwarding, oldest);
         else recall_touch(awaited, oldest);
     }
     struct slice key = key_of(space, vhost, queue);
     struct recall_entry *e = recall_find(awaited, key);
-    if (!e) recall_add(awaited, key, due_ms);
-    else if (due_ms > e->value) e->value = due_ms;
+    struct recall_entry *count = e ? recall_find(counts, key) : recall_add(counts, key, 0);
+    if (!e) e = recall_add(awaited, key, due_ms);
+    else if (is_outdated(m, e)) count->value = 0;
+    if (due_ms > e->value) e->value = due_ms;
+    count->value++;
 }
 
 void awaited_note(struct queue_machine *m, struct slice vhost, const struct stored *content, uint64_t due_ms)
@@ -52,6 +61,15 @@ void awaited_note(struct queue_machine *m, struct slice vhost, const struct stor
     note_queue(m, vhost, parsed.routing_key, due_ms);
     for (struct reader r = reader_of(parsed.bcc); amqp_array_next(&r, &further);)
         if (further.type == 'S') note_queue(m, vhost, further.bytes, due_ms);
+}
+
+void awaited_drop(struct queue_machine *m, const struct pending_message *d, struct slice routing_key)
+{
+    uint8_t space[KEY_MAX];
+    if (d->destination.size) return;
+    struct slice key = key_of(space, d->vhost, routing_key);
+    struct recall_entry *count = recall_find(&m->forwarding->awaited_counts, key);
+    if (count && !--count->value) remove_queue(m->forwarding, recall_find(&m->forwarding->awaited, key));
 }
 
 static bool has_messages(const struct queue_machine *m, const struct command_scheduled *c)
@@ -80,11 +98,19 @@ bool awaited_exist(const struct queue_machine *m)
 void awaited_digest(const struct queue_machine *m, struct buf *b, struct fiber *f)
 {
     recall_encode(&m->forwarding->awaited, b, f);
+    LIST_FOR(&m->forwarding->awaited.order, link) {
+        const struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);
+        buf_put_varint(b, recall_find(&m->forwarding->awaited_counts, slice_of(e->key, e->size))->value);
+    }
 }
 
 void awaited_restore(struct queue_machine *m, struct reader *r)
 {
     CHECK(!awaited_exist(m));
     recall_decode(&m->forwarding->awaited, r);
+    LIST_FOR(&m->forwarding->awaited.order, link) {
+        const struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);
+        if (!recall_add(&m->forwarding->awaited_counts, slice_of(e->key, e->size), reader_varint(r))->value) reader_fail(r);
+    }
     if (!machine_has(m, SINCE_SCHEDULED_TARGETS)) reader_fail(r);
 }

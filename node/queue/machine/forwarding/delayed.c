@@ -1,5 +1,6 @@
 #include "node/queue/machine/forwarding/delayed.h"
 
+#include "node/queue/machine/forwarding/awaited.h"
 #include "node/queue/machine/forwarding/schedule.h"
 #include "node/queue/machine/strict_limit.h"
 
@@ -313,6 +314,7 @@ struct pending_message *delayed_release(struct queue_machine *m, uint64_t *run)
     owners_charge_like(m, s);
     *run = run_is_next(s) ? s->runs[0]->number : 0;
     struct pending_message *d = *run ? schedule_take_from_run(m, s, 0, s->runs[0]->head) : schedule_take_loose(m, s, 0);
+    if (d->key.size) awaited_drop(m, d, schedule_key_routing_key(d->key));
     pending_set_key(d, (struct slice){0});
     schedule_update(m, s);
     return d;

@@ -1,6 +1,7 @@
 /* Finds waiting messages by their keys, and cancels, replaces or sends them (docs/internals/decisions/0074-schedule-keys.md). */
 #include <endian.h>
 
+#include "node/queue/machine/forwarding/awaited.h"
 #include "node/queue/machine/forwarding/schedule.h"
 #include "node/queue/machine/keys/keys.h"
 #include "replication/store/table_records.h"
@@ -62,7 +63,7 @@ static bool find(struct queue_machine *m, const struct enqueue_marks *marks, str
 
 /* A message that is to be sent is scheduled again, so that it is paced like the others. It needs a new serial number, because the
  * number of a paged key is never used again. */
-bool delayed_act(struct queue_machine *m, const struct enqueue_marks *marks)
+bool delayed_act(struct queue_machine *m, const struct enqueue_marks *marks, struct slice routing_key)
 {
     uint8_t action = marks->schedule.action;
     struct waiting w;
@@ -73,10 +74,12 @@ bool delayed_act(struct queue_machine *m, const struct enqueue_marks *marks)
     schedule_update(m, w.schedule);
     if (action == SCHEDULE_SEND) {
         if (!w.is_loose) pending_set_key(d, marks->schedule.key);
+        if (!d->key.size) awaited_drop(m, d, routing_key); /* Its release can only do that with a key. */
         if (d->due_ms > m->now_ms) d->due_ms = m->now_ms;
         d->serial = ++m->forwarding->last_serial;
         postponed_insert(m, d);
     } else {
+        awaited_drop(m, d, routing_key);
         pending_remove(m, d, action == SCHEDULE_CANCEL ? REMOVED_CANCELLED : REMOVED_REPLACED);
     }
     return true;

@@ -126,9 +126,9 @@ uint64_t forwarding_control_backlog(const struct queue_machine *m, uint32_t grou
 /* Schedules a message at an exchange, and takes a reference to its content. */
 void forwarding_delay(struct queue_machine *m, const struct enqueue_marks *marks, const struct enqueue_store *store,
                       const struct stored *content, uint8_t enqueue_flags);
-/* Carries out the action in `marks->schedule` on the waiting message. Returns false if there is none, or if it is locked
- * and would be sent. */
-bool delayed_act(struct queue_machine *m, const struct enqueue_marks *marks);
+/* Carries out the action in `marks->schedule` on the waiting message, which has this routing key. Returns false if there is none,
+ * or if it is locked and would be sent. */
+bool delayed_act(struct queue_machine *m, const struct enqueue_marks *marks, struct slice routing_key);
 /* Returns whether that message waits, and no transaction has locked it. */
 bool delayed_is_available(struct queue_machine *m, const struct enqueue_marks *marks);
 /* Keeps that message, if there is one, from being sent until the prepared transaction that cancels it unlocks all its messages. */

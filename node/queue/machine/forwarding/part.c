@@ -12,6 +12,7 @@ static void open_state(struct queue_machine *m)
     tombstones_init(&m->forwarding->tombstones);
     producers_init(&m->forwarding->delay_producers);
     recall_init(&m->forwarding->awaited);
+    recall_init(&m->forwarding->awaited_counts);
 }
 
 static void close_state(struct queue_machine *m)
@@ -23,6 +24,7 @@ static void close_state(struct queue_machine *m)
     tombstones_clear(&m->forwarding->tombstones);
     former_routes_clear(m);
     recall_close(&m->forwarding->awaited);
+    recall_close(&m->forwarding->awaited_counts);
     CHECK(!m->forwarding->scheduled_count);
     CHECK(!m->forwarding->spill.charged_bytes);
     mem_free(m->forwarding);

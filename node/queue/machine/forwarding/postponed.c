@@ -45,7 +45,7 @@ void forwarding_delay(struct queue_machine *m, const struct enqueue_marks *marks
 {
     CHECK(store->kind == ENQUEUE_STORE_DELAY);
     CHECK(content->blob);
-    if (marks->schedule.action) delayed_act(m, marks);
+    if (marks->schedule.action) delayed_act(m, marks, schedule_key_routing_key(marks->schedule.key));
     struct pending_message *d = pending_create(PENDING_DELAYED);
     ledger_accept(m, NULL, 1);
     d->owner = store->owner;

@@ -69,7 +69,7 @@ struct forwarding_state {
     struct tombstones tombstones;
     struct delayed_state delayed;
     struct spill_state spill;
-    struct recall awaited; /* awaited.h */
+    struct recall awaited, awaited_counts; /* awaited.h */
 };
 
 /* Returns whether a replay has made the message. */

@@ -317,7 +317,7 @@ static bool keep(struct queue_machine *m, struct machine_port *port, const struc
 {
     struct reader r = reader_of(c->marks.stores);
     struct enqueue_store store;
-    if (c->marks.schedule.action > SCHEDULE_REPLACE) return delayed_act(m, &c->marks);
+    if (c->marks.schedule.action > SCHEDULE_REPLACE) return delayed_act(m, &c->marks, parsed->routing_key);
     while (enqueue_store_next(&r, &store)) {
         if (store.kind >= ENQUEUE_STORE_RETAINED) return mqtt_take(m, port, c, &store, content, effects);
         if (store.owner || store.exchange_id) machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
