@@ -52,6 +52,7 @@ def test_keys(tmp_path):
                 "management.headers.referrer_policy", "management.polling_consumer.max_messages", "mqtt.max_topic_filters_per_packet",
                 "mqtt.max_user_properties_per_packet", "policies.max_name_length", "runtime_parameters.global.max_value_size",
                 "shovel.delete_after_duration_floor", "sole_connection.tick_interval", "stomp.max_frame_size_unauthenticated",
+                "mqtt.max_subscriptions_per_session", "mqtt.max_topic_filter_levels", "mqtt.qos0_registry", "mqtt.qos0_relay_pool_size",
                 "stomp.max_prefetch_count", "message_interceptors.outgoing.timestamp.enabled"):
         result = check(f"{key} = 1")
         assert result.returncode == 0 and f"{key} has no effect" in result.stderr, result.stderr
@@ -89,6 +90,10 @@ def test_pbkdf2():
         api.put("/users/shop", {"password": "second", "tags": ""}, expect=204)
         assert not logs_in(node, "shop", "first"), "the cached result outlives the password"
         assert logs_in(node, "shop", "second")
+        before = api.get("/definitions")["users"]
+        assert not any("password_scram" in found for found in before), "SCRAM's credentials are faster to guess"
+        api.post("/definitions", {"users": [{"name": "shop", "tags": [], "password": "second"}]}, expect=204)
+        assert api.get("/definitions")["users"] == before, "the same password counts as a change"
         api.put("/users/shop", {"password_hash": "AAAA", "hashing_algorithm": PBKDF2, "tags": ""}, expect=400)
         made = api.post("/auth/hash_password", {"password": "third"}, expect=200).json["ok"]
         assert made == pbkdf2("third", base64.b64decode(made)[:16])

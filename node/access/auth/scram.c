@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "node/formats/json/base64.h"
 #include "router/json.h"
+#include "router/registry.h"
 
 static const struct {
     const char *name;
@@ -129,8 +130,14 @@ static bool read_verifier(const json_t *credentials, enum scram_mechanism mechan
            v->server_key.size == key_size;
 }
 
+bool scram_is_allowed(const json_t *user)
+{
+    return !slice_is(json_text(user, "hashing_algorithm"), REGISTRY_HASHING_PBKDF2);
+}
+
 void scram_attach(json_t *user, const json_t *credentials)
 {
+    if (!scram_is_allowed(user)) return;
     json_t *copy = json_deep_copy(credentials);
     json_object_set_new(copy, "made_for", fingerprint(user));
     json_object_set_new(user, SCRAM_MEMBER, copy);

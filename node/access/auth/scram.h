@@ -51,7 +51,11 @@ const char *scram_mechanism_name(enum scram_mechanism mechanism);
  * several milliseconds, so no event loop may call it. */
 json_t *scram_derive(struct slice password, struct slice salt);
 
-/* Stores a copy of scram_derive()'s result in a user's value, whose hash must be that of the same password. */
+/* Returns false if the user's hash is PBKDF2. Kafka's clients refuse as many iterations, and credentials with fewer would make the
+ * password easier to guess. */
+bool scram_is_allowed(const json_t *user);
+
+/* Stores a copy of scram_derive()'s result in a user's value if that is allowed. The hash must be that of the same password. */
 void scram_attach(json_t *user, const json_t *credentials);
 
 /* Copies the credentials of the user's value `from`, which may be NULL, if they are well formed and were made for the hash

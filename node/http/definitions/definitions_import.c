@@ -140,7 +140,7 @@ static void keep_unchanged_password(struct import *i, struct slice name, json_t 
     struct slice password = json_text(user, "password");
     json_t *stored = stored_value(i, (struct item_name){.kind = REGISTRY_USER, .name = name});
     bool is_omitted = stored && !i->plan->keeps_existing && !json_object_get(user, "password") && !json_object_get(user, "password_hash");
-    if (is_omitted || (password.size && json_object_get(stored, SCRAM_MEMBER) &&
+    if (is_omitted || (password.size && (json_object_get(stored, SCRAM_MEMBER) || !scram_is_allowed(stored)) &&
                        auth_hash_fits(json_text(stored, "password_hash"), json_text(stored, "hashing_algorithm"), password))) {
         json_object_set(user, "password_hash", json_object_get(stored, "password_hash"));
         json_object_set(user, "hashing_algorithm", json_object_get(stored, "hashing_algorithm"));

@@ -1,3 +1,4 @@
+#include "router/members.h"
 #include "router/policy.h"
 #include "router/registry.h"
 
@@ -188,6 +189,22 @@ static void a_user_takes_permissions_and_limits_along(void **state)
     accepted(t, clear_of(REGISTRY_USER, "", "u", ""));
     assert_int_equal(count_all(t), before - 5);
     assert_non_null(registry_find(t, REGISTRY_PERMISSION, S("v"), S("other"), none));
+    topology_destroy(t);
+}
+
+static void a_pbkdf2_hash_waits_for_level_16(void **state)
+{
+    (void)state;
+    struct topology *t = topology_create(1);
+    struct topology_command tell = member_tell_command(1, S("w@1"), none, none, none);
+    struct topology_command user =
+        set_of(REGISTRY_USER, "", "u", "", "{\"hashing_algorithm\":\"" REGISTRY_HASHING_PBKDF2 "\",\"password_hash\":\"\",\"tags\":[]}");
+    tell.group = LEVEL_OF_VERSION_1_3;
+    accepted(t, tell);
+    accepted(t, members_level_command(LEVEL_OF_VERSION_1_2));
+    refused(t, user, 400, "PBKDF2 hashes require feature level 16; start and upgrade all nodes first");
+    accepted(t, members_level_command(LEVEL_OF_VERSION_1_3));
+    accepted(t, user);
     topology_destroy(t);
 }
 
@@ -408,6 +425,7 @@ int main(void)
         cmocka_unit_test(a_vhost_has_exchanges_of_its_own_and_takes_all_with_it),
         cmocka_unit_test(a_protected_vhost_stays),
         cmocka_unit_test(a_user_takes_permissions_and_limits_along),
+        cmocka_unit_test(a_pbkdf2_hash_waits_for_level_16),
         cmocka_unit_test(a_full_vhost_takes_no_queue),
         cmocka_unit_test(what_an_item_needs_must_be_there),
         cmocka_unit_test(values_are_checked),
