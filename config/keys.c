@@ -55,8 +55,8 @@
          "",                                                                                                          \
          1,                                                                                                           \
          CONFIG_LIST_MAX - 1,                                                                                         \
-         "A cipher suite to enable, by its OpenSSL name. A TLS version without a listed suite is disabled. "          \
-         "Default: OpenSSL's suites.",                                                                                \
+         "A cipher suite to enable instead of the default ones, by its OpenSSL name. A TLS version without a "        \
+         "listed suite is disabled.",                                                                                 \
          .example = "TLS_AES_256_GCM_SHA384"},                                                                        \
         {prefix "crl_check",                                                                                          \
          KEY_TEXT,                                                                                                    \
@@ -64,8 +64,8 @@
          "false",                                                                                                     \
          0,                                                                                                           \
          0,                                                                                                           \
-         "Whether to refuse revoked certificates. `true` checks the whole chain, and `peer` the peer's own "          \
-         "certificate. best_effort tolerates a missing revocation list.",                                             \
+         "`true` refuses revoked certificates in the whole chain, and `peer` only the peer's own. "                   \
+         "best_effort tolerates a missing revocation list.",                                                          \
          .choices = "false|true|peer|best_effort"},                                                                   \
     {                                                                                                                 \
         prefix "crlfile", KEY_TEXT, AT(field.crlfile), "", 0, 0,                                                      \
@@ -87,14 +87,14 @@
          "false",                                                                                                \
          0,                                                                                                      \
          0,                                                                                                      \
-         "Prefer the server's cipher suite order to the client's."},                                             \
+         "Prefer the server's order of cipher suites to the client's."},                                             \
         {prefix "honor_ecc_order",                                                                               \
          KEY_BOOLEAN,                                                                                            \
          AT(field.honor_ecc_order),                                                                              \
          "false",                                                                                                \
          0,                                                                                                      \
          0,                                                                                                      \
-         "The same as honor_cipher_order."},                                                                     \
+         "Prefer the server's order of cipher suites to the client's."},                                         \
         {prefix "client_renegotiation",                                                                          \
          KEY_BOOLEAN,                                                                                            \
          AT(field.client_renegotiation),                                                                         \

@@ -8,7 +8,7 @@
 {"channel_max", KEY_INTEGER, AT(channel_max), "2047", 0, 65535,
  "The maximum number of channels per connection. 0 means 65535 channels."},
 {"max_message_size", KEY_INTEGER, AT(max_message_size), "134217728", 1, 536870912,
- "The maximum size of a message body, in bytes. A larger one closes the channel with code 406."},
+ "The maximum size of a message body, in bytes."},
 {"message_interceptors.incoming.set_header_timestamp.overwrite", KEY_TEXT, AT(timestamp_overwrite), "", 0, 0,
  "Either value makes the node put the time of arrival into `timestamp` and the header `timestamp_in_ms`. With `false`, it keeps "
  "the publisher's values.",
@@ -44,8 +44,8 @@
  0,
  "Allow a queue to be redeclared with another x-queue-type, x-queue-mode or x-queue-version, except as a stream."},
 {"initial_frame_max", KEY_INTEGER, AT(initial_frame_max), "4096", 4096, 248 << 10,
- "The maximum frame size before negotiation, in bytes. Raise it for very long credentials. With the `oauth2` "
- "backend, the default is 65536.",
+ "The maximum frame size before negotiation, in bytes, which long credentials can exceed. With the `oauth2` backend, "
+ "the default is 65536.",
  .clamped = true},
 {"quorum_queue.member_placement_tag", KEY_TEXT, AT(placement_tag), "", 0, 0,
  "The name of a node tag across whose values all replicas are spread, instead of node.zone.",

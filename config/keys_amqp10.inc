@@ -21,7 +21,8 @@
  "The password that is tried for anonymous_login_user."},
 
 {"web_amqp.tcp.port", KEY_INTEGER, AT(web_amqp.tcp_port), "0", 0, 65535,
- "The port of Web AMQP without TLS. With 0, it is 15678 if its plugin is enabled and it has no TLS port.",
+ "The port without TLS. With 0, it is the [usual port](../operate/security.md#ports) if the plugin is enabled and "
+ "there is no TLS port.",
  .section = "Web AMQP"},
 {"web_amqp.tcp.ip", KEY_TEXT, AT(web_amqp.tcp_ip), "", 0, 0,
  "The address of the Web AMQP listener without TLS. Default: all addresses."},
@@ -36,7 +37,7 @@
 {"web_amqp.max_connections", KEY_INTEGER, AT(web_amqp.connection_max), "0", 0, 10000000,
  "The maximum number of Web AMQP connections to this node. 0 or `infinity` means no limit."},
 {"web_amqp.ssl.port", KEY_INTEGER, AT(web_amqp.ssl_port), "0", 0, 65535,
- "The port of the Web AMQP listener with TLS, usually 15677. 0 disables the listener."},
+ "The port with TLS, usually 15673 for STOMP, 15676 for MQTT and 15677 for AMQP. 0 disables it."},
 {"web_amqp.ssl.ip", KEY_TEXT, AT(web_amqp.ssl_ip), "", 0, 0,
  "The address of the Web AMQP listener with TLS. Default: all addresses."},
 {"web_amqp.ssl.listener", KEY_TEXT, AT(web_amqp.ssl_none), "", 0, 0,

@@ -3,8 +3,8 @@
  "The `host:port` or port for connections from other nodes. Required in a cluster.",
  .section = "Cluster"},
 {"cluster.peers.", KEY_LIST, AT(cluster_peers), "", 1, CONFIG_LIST_MAX - 1,
- "The `host:port` of the founding member with this node ID. List all founders, including this node. Default: a "
- "single-node cluster.",
+ "The `host:port` of the founding member with this node ID. List all founders, including this node, or none for a "
+ "single node.",
  .example = "10.0.0.1:25672"},
 {"cluster.join", KEY_TEXT, AT(cluster_join), "", 0, 0,
  "One or two members through which a new node joins, instead of cluster.peers.N: `host:port[,host:port]`.",
@@ -42,10 +42,9 @@
 {"cluster_formation.port", KEY_INTEGER, AT(formation_port), "25672", 1, 65535,
  "The port for peer connections with peer discovery. cluster.listen overrides it for this node."},
 {"cluster.name", KEY_TEXT, AT(cluster_name), "warren", 0, 0,
- "The cluster's name. A new cluster appends its ID to the default. `warrenctl set_cluster_name` overrides this "
- "key."},
+ "The cluster's name, unless `warrenctl set_cluster_name` has set one. A new cluster appends its ID to the default."},
 {"cluster.secret_file", KEY_TEXT, AT(cluster_secret_file), "", 0, 0,
- "A file with the secret, of at least 16 bytes, with which nodes authenticate each other."},
+ "A file with the cluster secret, of at least 16 bytes."},
 {"cluster.secret", KEY_TEXT, AT(cluster_secret), "", 0, 0,
  "The secret itself, unless cluster.secret_file is set."},
 {"cluster.old_secret_file", KEY_TEXT, AT(cluster_old_secret_file), "", 0, 0,
@@ -53,16 +52,14 @@
 {"cluster.old_secret", KEY_TEXT, AT(cluster_old_secret), "", 0, 0,
  "The previous secret itself, unless cluster.old_secret_file is set."},
 {"cluster.encryption", KEY_BOOLEAN, AT(cluster_encryption), "true", 0, 0,
- "Encrypt the traffic between nodes with keys from the secret, unless they have certificates. A connection is "
- "unencrypted only if both of its nodes have `false`."},
+ "[Encrypt the traffic between nodes](../operate/tls.md#encryption-between-nodes) with keys from the secret."},
 TLS_FILES("cluster.ssl.", cluster_ssl, "peer connections between nodes. Enable TLS on all nodes or on none"),
 {"cluster.groups", KEY_INTEGER, AT(cluster_groups), "16", 1, 1023,
  "The number of Raft groups for queues in a new cluster."},
 {"cluster.replicas", KEY_INTEGER, AT(cluster_replicas), "3", 1, 9,
  "The default number of replicas of each queue."},
 {"cluster.allow_degraded", KEY_BOOLEAN, AT(cluster_allow_degraded), "true", 0, 0,
- "Whether half of the servers may continue with the witness's vote, and confirm messages with fewer copies. Use "
- "the same value on all nodes."},
+ "Whether half of the servers may continue with the witness's vote. Use the same value on all nodes."},
 {"cluster.node_timeout_ms", KEY_INTEGER, AT(cluster_node_timeout_ms), "10000", 500, 3600000,
  "How long a node may be unreachable, in milliseconds, before it is declared failed and its clients' messages are "
  "requeued."},
@@ -70,12 +67,11 @@ TLS_FILES("cluster.ssl.", cluster_ssl, "peer connections between nodes. Enable T
  "How long an empty founder waits for all others, in milliseconds, before a majority is enough. Set it to 0, which "
  "means forever, once the cluster exists."},
 {"cluster.replace_failed_after_ms", KEY_INTEGER, AT(cluster_replace_failed_after_ms), "0", 0, 31536000000,
- "How long a node must be down before the cluster rebuilds its replicas on the other nodes and removes it, in "
- "milliseconds. 0 means never. Other values must be at least cluster.node_timeout_ms. Set the same value on all "
- "nodes."},
+ "How long a node must be down before it is [replaced](../operate/membership.md#replace-failed-nodes-automatically), "
+ "in milliseconds. 0 means never, and other values must be at least `cluster.node_timeout_ms`."},
 {"cluster.preferred_leaders", KEY_TEXT, AT(cluster_preferred_leaders), "", 0, 0,
- "The node names and `zone:NAME` items that should lead all Raft groups, separated by commas, best first. The "
- "global parameter preferred_leaders overrides it.",
+ "The [preferred leaders](../operate/replicas.md#preferred-leaders): node names and `zone:NAME` items, separated by "
+ "commas.",
  .example = "zone:east, zone:west"},
 {"cluster.transfer_rate", KEY_INTEGER, AT(cluster_transfer_rate), "0", 0, INT64_MAX,
  "The rate at which each replica that catches up receives a checkpoint, in bytes per second, unless it could not "
@@ -94,5 +90,4 @@ TLS_FILES("cluster.ssl.", cluster_ssl, "peer connections between nodes. Enable T
 {"standby.compression", KEY_BOOLEAN, AT(standby_compression), "true", 0, 0,
  "Whether connections to the other site are compressed with zstd. Both of their ends must allow it."},
 {"standby.wal_size", KEY_INTEGER, AT(standby_wal_size), "1GiB", 1 << 20, INT64_C(1) << 40,
- "The write-ahead log that each shard keeps for a standby that is behind, in bytes. Beyond it, the standby takes a "
- "new base copy."},
+ "The write-ahead log that each shard keeps for a standby that is behind, in bytes."},

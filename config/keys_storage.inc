@@ -1,15 +1,14 @@
 /* The keys of disk space, memory, the write-ahead log and scrubbing. */
 {"disk_free_limit.absolute", KEY_INTEGER, AT(disk_free_limit), "100MiB", 0, INT64_C(1) << 50,
- "The free disk space below which the node raises the disk alarm, in bytes. 0 disables the alarm. The default "
- "is at least one WAL file per shard.",
+ "The free disk space below which the node raises the disk alarm, in bytes, or 0 for no alarm. The default is at least "
+ "one WAL file per shard.",
  .section = "Disk and memory"},
 {"disk_free_limit.relative", KEY_DECIMAL, AT(disk_free_relative), "0", 0, 100,
  "The free disk space threshold as a multiple of total memory, from 0 to 100. With 0, disk_free_limit.absolute "
  "applies.",
  .example = "1.5"},
 {"vm_memory_high_watermark.absolute", KEY_INTEGER, AT(memory_high_watermark), "0", 0, INT64_C(1) << 50,
- "The resident memory above which publishers are blocked on all nodes, in bytes. With 0, the relative threshold "
- "applies."},
+ "The resident memory above which the node raises the memory alarm, in bytes. With 0, the relative threshold applies."},
 {"vm_memory_high_watermark.relative", KEY_DECIMAL, AT(memory_relative), "0.6", 0, 1,
  "That threshold as a fraction of total memory; 0 disables it. If both are set, the later file wins, and within "
  "one file this key."},
@@ -26,8 +25,7 @@
 {"checkpoint.log_bytes", KEY_INTEGER, AT(checkpoint_log_bytes), "32MiB", 1 << 16, INT64_C(1) << 40,
  "The amount of WAL data, in bytes, above which a Raft group writes a checkpoint."},
 {"scrub.interval_ms", KEY_INTEGER, AT(scrub_interval_ms), "604800000", 0, 31536000000,
- "How often the node reads all its data to find damage, in milliseconds. The default is one week. With 0, only "
- "`warrenctl scrub` does so."},
+ "How often the node reads all its data to find damage, in milliseconds. With 0, only `warrenctl scrub` does so."},
 {"scrub.rate", KEY_INTEGER, AT(scrub_rate), "8MiB", 1 << 16, INT64_C(1) << 40,
  "The most that scrubbing reads, in bytes per second."},
 {"scrub.compare_interval_ms", KEY_INTEGER, AT(scrub_compare_interval_ms), "3600000", 0, 31536000000,

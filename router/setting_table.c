@@ -79,8 +79,9 @@ const struct setting_row setting_table[] = {
                 "holds no messages."},
     {"x-delivery-limit", "delivery-limit", FOR_QUEUES | IN_OPERATOR_POLICY,
      MERGE_LOWEST, COMPARE_ALWAYS, RECHECK_TYPE, AT_LEAST(-1), FIELD(delivery_limit), .noun = "delivery limit",
-     .meaning = "How many times a message can be requeued before it is dead-lettered. -1 means no limit; an operator "
-                "policy cannot have that value. The default is -1, or 20 with the defaults of RabbitMQ 4."},
+     .meaning = "How many times a message can be requeued before it is "
+                "[dead-lettered](../use/dead-letters.md#when-a-message-is-dead-lettered). -1 means no limit, except in "
+                "an operator policy, which refuses it."},
     {NULL, DEAD_LETTER_QUEUE_KEY, FOR_QUEUES,
      MERGE_POLICY_FIRST, .type = VALUE_BOOLEAN, .level = LEVEL_OF_VERSION_1_1, .noun = "boolean",
      .meaning = "Whether the queue has the [delivery limit and dead-letter queue of JMS](../use/jms.md#failing-messages). "
@@ -212,15 +213,14 @@ const struct setting_row setting_table[] = {
      MERGE_MOST_REPLICAS, COMPARE_IF_GIVEN, RECHECK_RANGE, AT_LEAST(1), .meaning = "The number of replicas"},
     {"x-quorum-target-group-size", "target-group-size", FOR_QUEUES | IN_OPERATOR_POLICY | FROM_ANY_POLICY,
      MERGE_MOST_REPLICAS, COMPARE_IF_GIVEN, RECHECK_RANGE, AT_LEAST(1), .noun = "target group size",
-     .meaning = "The number of [replicas](../operate/replicas.md). The highest of all such settings applies, and a "
-                "value above 9 counts as 9."},
+     .meaning = "The number of [replicas](../operate/replicas.md). The highest of all such settings applies."},
     {"x-initial-cluster-size", "initial-cluster-size", FOR_QUEUES | FOR_STREAMS | IN_STREAM_POLICY | FROM_ANY_POLICY,
      MERGE_MOST_REPLICAS, COMPARE_IF_GIVEN, RECHECK_RANGE, INTEGER(1, INT64_MAX), .noun = "cluster size",
      .meaning = "The number of replicas"},
     {NULL, "ha-mode", FOR_QUEUES | IN_OPERATOR_POLICY | FROM_ANY_POLICY,
      CHOICE("all", "exactly", "nodes"), .noun = "ha-mode value",
-     .meaning = "Replicas on all nodes, on a number of nodes, or on named nodes. It applies only if nothing else sets "
-                "the number of replicas. The other `ha-` keys require it."},
+     .meaning = "Replicas on all, some or named nodes, if nothing else sets their number. The other `ha-` keys require "
+                "it."},
     {NULL, "ha-params", FOR_QUEUES | IN_OPERATOR_POLICY | FROM_ANY_POLICY, .noun = "ha-params value",
      .meaning = "For `exactly`, an integer of 1 or more; 2 gives three replicas. For `nodes`, an array of node names."},
     {"x-member-placement-tag", "member-placement-tag", FOR_QUEUES | FOR_STREAMS | IN_OPERATOR_POLICY | FROM_ANY_POLICY,
@@ -229,8 +229,8 @@ const struct setting_row setting_table[] = {
     {"x-queue-leader-locator", "queue-leader-locator", FOR_QUEUES | FOR_STREAMS | IN_STREAM_POLICY,
      MERGE_ARGUMENT_FIRST, CHOICE("client-local", "balanced", "random", "least-leaders"),
      .noun = "queue leader locator value", .reason = "invalid_queue_locator_arg",
-     .meaning = "For a new queue, `client-local` chooses a Raft group that the client's node leads. The other values "
-                "choose the group with the fewest queues. It has no effect on streams."},
+     .meaning = "`client-local` puts a new queue into a Raft group that the client's node leads, and the other values "
+                "into the one with the fewest queues. Streams ignore it."},
     {"x-queue-master-locator", "queue-master-locator", FOR_QUEUES | OTHERS_IGNORE | ANY_ARGUMENT,
      MERGE_ARGUMENT_FIRST, CHOICE("client-local", "min-masters", "random"), .noun = "queue master locator value",
      .meaning = "The older name of the leader locator. The argument is not validated."},

@@ -50,7 +50,7 @@ def setting_tables(root: pathlib.Path) -> str:
 
 def problems(page: str, names: set[str]) -> Iterator[str]:
     """Yields a line for each difference between the names on the page and those in the source."""
-    first_cells = " ".join(re.findall(r"^\| ([^|]+) \|", page, re.MULTILINE))
+    first_cells = " ".join(re.findall(r"^[|*] ([^|\n]+)", page, re.MULTILINE))    # of rows, and the items of lists
     for name in sorted(names - UNDOCUMENTED - set(re.findall(r"`(x-[a-z0-9-]+)`", first_cells))):
         yield (f"{DESCRIPTIONS}: add a row for {name} to this file, and run tests/manual/run --write; "
                "if users never see the name, add it to UNDOCUMENTED in tests/manual/arguments.py")

@@ -1,11 +1,9 @@
-"""Generates the tables of docs/reference/command-line.md from the command table in ha/ctl and the help of the other programs."""
+"""Generates the tables of docs/reference/command-line.md from the command table in ha/ctl."""
 
 from __future__ import annotations
 
-import os
 import pathlib
 import re
-import subprocess
 import sys
 from collections.abc import Iterable
 
@@ -16,7 +14,7 @@ from ctl import commands  # noqa: E402
 from ctl.cli import options  # noqa: E402
 
 PAGE = "docs/reference/command-line.md"
-DESCRIPTIONS = "the help texts of the programs in ha"
+DESCRIPTIONS = "the help texts in ha/ctl"
 USUAL_TIMEOUT_S = 60.0
 # RabbitMQ has no such commands, but Warren also offers them under RabbitMQ's tool names.
 EXTENSIONS = frozenset({"await_settled", "check_if_node_is_in_service", "leave_cluster", "list_half_messages"})
@@ -44,9 +42,9 @@ def is_own(command: commands.Command) -> bool:
 def description_table(listed: Iterable[commands.Command]) -> str:
     """Returns a table with the description of each command."""
     def timeout(command: commands.Command) -> str:
-        return f" Timeout: {command.default_timeout:g} s." if command.default_timeout != USUAL_TIMEOUT_S else ""
+        return f" ({command.default_timeout:g} s)" if command.default_timeout != USUAL_TIMEOUT_S else ""
 
-    return described.table(("Command", "Description"), ([code(one.name), sentence(one.about) + timeout(one)] for one in listed))
+    return described.table(("Command", "Description"), ([code(one.name) + timeout(one), sentence(one.about)] for one in listed))
 
 
 def warrenctl_tables() -> dict[str, str]:
@@ -64,23 +62,7 @@ def warrenctl_tables() -> dict[str, str]:
             "Other commands": described.table(("Area", "Commands"), rows)}
 
 
-def help_table(head: str, pattern: str, *command: str | pathlib.Path) -> str:
-    """Returns a table of the lines in a program's help that match `pattern`, which captures a name and its description."""
-    text = subprocess.run([*command, "--help"], capture_output=True, text=True, check=True, env={**os.environ, "COLUMNS": "400"}).stdout
-    rows = [[code(name), sentence(about)] for name, about in re.findall(pattern, text, re.MULTILINE)]
-    if not rows:
-        raise described.DescriptionError(f"tests/manual/ctl_commands.py does not understand the help of {command[-1]}")
-    return described.table((head, "Description"), rows)
-
-
 def generate(root: pathlib.Path, _printed_keys: str) -> dict[str, str]:
     """Returns the page by its path."""
-    cluster = (sys.executable, root / "ha/lib/cluster_command.py")
-    general = ([code(name), sentence(about)] for name, about in options.DESCRIPTIONS)
-    return {PAGE: described.page(root, PAGE, {
-        **warrenctl_tables(),
-        "General options": described.table(("Option", "Description"), general),
-        "ha/cluster": help_table("Command", r"^    (\w+)  +(.+)", *cluster),
-        "ha/cluster up": help_table("Option of `up`", r"^  (--\S+(?: \S+)?)\s\s+(.+)", *cluster, "up"),
-        "ha/deploy/servers": help_table("Command", r"^  \S+ \S+ INVENTORY (\w+(?: \w+)?)  +(.+)", root / "ha/deploy/servers"),
-    })}
+    general = described.table(("Option", "Description"), ([code(name), sentence(about)] for name, about in options.DESCRIPTIONS))
+    return {PAGE: described.page(root, PAGE, {**warrenctl_tables(), "General options": general})}

@@ -15,6 +15,8 @@ DOCUMENT = "docs/reference/openapi.json"
 TABLE = "node/http/route_table.c"
 DESCRIPTIONS = f"{described.FOLDER}/routes.txt"
 RABBITMQ = "RabbitMQ: "     # The page lists the sections with this prefix by their paths only.
+FOR_TOOLS = "Routes for Warren's tools"     # The page lists this section by its requests only.
+FOR_ONE_VHOST = "As without the vhost"     # the input of a listing that shares the row above
 OWN_MARK = "of our own"     # the comment on a route of Warren's that lies below one of RabbitMQ's paths
 BODIES = {".carries_messages": "messages", ".binary_body": "binary", "= api_login}": "login"}   # by a mark in the entry
 VERBS = {"GET": "Returns", "PUT": "Creates or updates", "DELETE": "Deletes"}
@@ -77,11 +79,15 @@ def tables(listed: list[Operation]) -> dict[str, str]:
     own: described.Sections = {}
     prefixes: dict[str, dict[str, None]] = {}
     for one in listed:
-        if one.is_own:
+        if one.is_own and one.input == FOR_ONE_VHOST:
+            own[one.section][-1][0] = own[one.section][-1][0].removesuffix("`") + "[/{vhost}]`"
+        elif one.is_own:
             own.setdefault(one.section, []).append([f"`{one.method} {one.path}`", " or ".join(one.route.tags), one.input, one.text])
         elif prefix := re.match(r"(/api)?/[a-z-]+", one.path):
             prefixes.setdefault(one.section, {})[f"`{prefix[0]}`"] = None
     made = {title: described.table(("Request", "Tag", "Input", "Reply"), rows) for title, rows in own.items()}
+    if FOR_TOOLS in own:
+        made[FOR_TOOLS] = described.table(("Requests",), [[", ".join(request for request, *_ in own[FOR_TOOLS])]])
     rows = [(title, ", ".join(paths)) for title, paths in prefixes.items()]
     return {**made, "RabbitMQ's routes": described.table(("Area", "Paths begin with"), rows)}
 

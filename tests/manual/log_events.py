@@ -15,6 +15,7 @@ LAYERS = ("base", "config", "router", "replication", "node")
 STRING = r'"(?:\\.|[^"\\\n])*"'
 FORMAT = rf"(?P<format>{STRING}(?:\s*{STRING})*)"
 LEVEL = r'(?P<level>[^,";]+)'
+SHARED = "="    # in place of a description: the event shares the row above
 LEVELS = {"0": "ERROR", "1": "WARN", "2": "INFO", "3": "DEBUG"}
 
 # Each way of logging an event, with the format that results from the call's own.
@@ -96,7 +97,19 @@ def row(name: str, event: Event, additions: list[str], text: str) -> list[str]:
     if fields and not event.has_optional_fields:
         raise described.DescriptionError(f"{DESCRIPTIONS}: `{name}` has only the fields of its call; remove {', '.join(fields)}")
     return [f"`{name}`", ", ".join(level for level in LEVELS.values() if level in (levels or event.levels)),
-            ", ".join(f"`{field}`" for field in [*event.fields, *fields]), text]
+            ", ".join(f"`{field}`" for field in [*event.fields, *fields] if field != "action"), text]
+
+
+def joined(rows: list[list[str]]) -> list[list[str]]:
+    """Returns the rows, with each one that is marked as SHARED added to the one above."""
+    result: list[list[str]] = []
+    for *lists, text in rows:
+        if text != SHARED:
+            result.append([*lists, text])
+            continue
+        for at, cell in enumerate(lists):
+            result[-1][at] = ", ".join(dict.fromkeys(item for item in f"{result[-1][at]}, {cell}".split(", ") if item))
+    return result
 
 
 def problems(logged: dict[str, Event], names: list[str]) -> Iterator[str]:
@@ -118,6 +131,6 @@ def generate(root: pathlib.Path, printed_keys: str) -> dict[str, str]:
                 for title, rows in described.read(root, DESCRIPTIONS, printed_keys, [2]).items()}
     described.require(problems(logged, [name for rows in sections.values() for name, _, _ in rows]))
     head = ("Event", "Level", "Fields", "Meaning and what to do")
-    tables = {title: described.table(head, [row(name, logged[name], additions.split(), text) for name, additions, text in rows])
+    tables = {title: described.table(head, joined([row(name, logged[name], additions.split(), text) for name, additions, text in rows]))
               for title, rows in sections.items()}
     return {PAGE: described.page(root, PAGE, tables)}

@@ -128,31 +128,32 @@ def all_metrics(root: pathlib.Path) -> list[Metric]:
 
 
 def names_table(title: str, rows: list[Metric]) -> list[str]:
-    """Returns the lines of a section of metrics that have RabbitMQ's meaning: their names, by family and type."""
-    names: dict[tuple[str, str], list[str]] = {}
+    """Returns the lines of a section of metrics that have RabbitMQ's meaning and type: their names, by family."""
+    names: dict[str, list[str]] = {}
     for row in rows:
-        names.setdefault((", ".join(f"`{family}`" for family in row.families) or "None", row.type), []).append(f"`{row.name}`")
-    lines = [f"| {families} | {kind} | {', '.join(group)} |" for (families, kind), group in sorted(names.items())]
-    return [f"### {title}", "", "| Family | Type | Metrics |", "| --- | --- | --- |", *lines, ""]
+        names.setdefault(", ".join(f"`{family}`" for family in row.families) or "None", []).append(f"`{row.name}`")
+    lines = [f"| {families} | {', '.join(group)} |" for families, group in sorted(names.items())]
+    return [f"### {title}", "", "| Family | Metrics |", "| --- | --- |", *lines, ""]
 
 
 def table(title: str, rows: list[Metric]) -> list[str]:
-    """Returns the lines of a section of metrics with their descriptions and labels."""
-    extras = [", ".join(f"`{word}`" for word in labels_of(row.name)) for row in rows]
-    head = ["Metric", "Type", "Description", *(["Labels"] if any(extras) else [])]
-    cells = [[f"`{row.name}`", row.type, re.sub(r"\b[a-z]+(?:[._][a-z]+)+\b", r"`\g<0>`", row.help), extra][:len(head)]
-             for row, extra in zip(rows, extras)]
-    return [f"### {title}", "", *(f"| {' | '.join(line)} |" for line in (head, ["---"] * len(head), *cells)), ""]
+    """Returns the lines of a section of metrics with their labels and descriptions. A type is named unless the name implies it."""
+    lines = []
+    for row in rows:
+        labels = f"{{{','.join(labels_of(row.name))}}}" if labels_of(row.name) else ""
+        kind = "" if row.type == ("counter" if row.name.endswith("_total") else "gauge") else f" ({row.type})"
+        description = re.sub(r"\b[a-z]+(?:[._][a-z]+)+\b", r"`\g<0>`", row.help)
+        lines.append(f"| `{row.name}{labels}`{kind} | {description} |")
+    return [f"### {title}", "", "| Metric | Description |", "| --- | --- |", *lines, ""]
 
 
 def tables(root: pathlib.Path) -> str:
-    """Returns Markdown with one table for each section."""
-    metrics = all_metrics(root)
-    lines: list[str] = []
-    for heading, own in (("Warren's own metrics", True), ("RabbitMQ-compatible metrics", False)):
-        lines += [f"## {heading}", ""]
-        titles = dict.fromkeys(title for title, prefix, _ in SECTIONS if (prefix == "warren_") == own)
-        for title in titles if own else sorted(titles):
-            rows = [metric for metric in metrics if metric.section == title]
-            lines += table(title, rows) if own or title == "Memory breakdown" else names_table(title, rows)
-    return "\n".join(lines)
+    """Returns Markdown with a table for each section of Warren's own metrics, and three for those of RabbitMQ."""
+    sections: dict[str, list[Metric]] = {title: [] for title, prefix, _ in SECTIONS if prefix == "warren_"}
+    breakdown, objects, others = [], [], []
+    for metric in all_metrics(root):
+        {**sections, "Memory breakdown": breakdown, "Cluster-wide objects": objects}.get(metric.section, others).append(metric)
+    lines = ["## Warren's own metrics", "", "Names that end in `_total` are counters, and the others are gauges. Labels are in braces.", ""]
+    lines += [line for title, rows in sections.items() for line in table(title, rows)]
+    lines += ["## RabbitMQ-compatible metrics", "", *names_table("Nodes, clients and queues", others)]
+    return "\n".join([*lines, *names_table("Cluster-wide objects", objects), *table("Memory breakdown", breakdown)])

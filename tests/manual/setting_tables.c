@@ -87,7 +87,7 @@ static void print_row(const struct setting_row *row, enum section section)
     print_values(row);
     if (section <= STREAMS)
         printf(" | %s | %s", merge_text(row, section), row->argument ? compared[row->equivalence] : "");
-    if (row->meaning) printf(" | %s", row->meaning);
+    printf(" | %s", row->meaning);
     if (row->switch_name) printf(" It applies only with `%s`.", row->switch_name);
     printf(" |\n");
 }
@@ -101,6 +101,16 @@ static void print_section(enum section section, const char *title, const char *c
         if (is_in(row, section)) print_row(row, section);
 }
 
+/* Lists the settings without effect that have an argument, or those that have none. */
+static void print_names(const char *introduction, bool has_argument)
+{
+    printf("%s\n\n", introduction);
+    FOR_SETTINGS(row)
+        if (is_in(row, WITHOUT_EFFECT) && (row->argument != NULL) == has_argument)
+            printf("* `%s`%s\n", has_argument ? row->argument : row->key, row->flags & IN_OPERATOR_POLICY ? " \\*" : "");
+    if (has_argument) printf("\n");
+}
+
 int main(void)
 {
     static const char all[] = "Argument | Policy key | Type and range | If both are set | Compared | Meaning";
@@ -110,6 +120,8 @@ int main(void)
     FOR_SETTINGS(row)
         if (is_shared(row)) printf("* `%s`\n", row->argument ? row->argument : row->key);
     print_section(EXCHANGES, "Policies for exchanges and federation", "Policy key | Type and range | Meaning");
-    print_section(WITHOUT_EFFECT, "Settings without effect", "Argument | Policy key | Type and range");
+    printf("\n### Settings without effect\n\n");
+    print_names("These arguments and their policy keys are validated, but have no effect:", true);
+    print_names("The same applies to these policy keys:", false);
     return 0;
 }

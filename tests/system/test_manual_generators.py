@@ -56,3 +56,13 @@ def test_events_need_descriptions(tmp_path):
         write(tmp_path, {events.DESCRIPTIONS: f"## All\n{rows}\n"})
         with pytest.raises(check.described.DescriptionError, match=f"log_events.txt: .*{reason}"):
             events.generate(tmp_path, KEYS)
+
+
+def test_events_share_a_row(tmp_path):
+    """An event that is marked with = adds its name, level and fields to the row above"""
+    events = check.log_events
+    write(tmp_path, {"node/a.c": 'broker_note(b, LOG_WARN, "disk slow ms=%u action=wait", ms);\n'
+                                 'broker_note(b, LOG_INFO, "disk fast ms=%u file=%s", ms, file);',
+                     events.PAGE: "<!-- generated: All -->\n<!-- end -->\n",
+                     events.DESCRIPTIONS: "## All\ndisk slow | Both.\ndisk fast | =\n"})
+    assert "| `disk slow`, `disk fast` | WARN, INFO | `ms`, `file` | Both. |" in events.generate(tmp_path, KEYS)[events.PAGE]

@@ -271,9 +271,9 @@ bool scrape_own(struct scrape *s, struct exposition *outer)
                (t->stores.live_bytes < t->stores.disk_bytes ? t->stores.live_bytes : t->stores.disk_bytes));
     expose(e, "checkpoints_total", "counter", "Checkpoints completed and synced to disk", t->stores.checkpoints);
     expose(e, "messages_delayed", "gauge",
-           "Requeued messages waiting for a delayed retry; for x-delayed-message, see warren_messages_postponed",
+           "Requeued messages waiting for a delayed retry; see also warren_messages_postponed",
            t->queue.delayed);
-    expose(e, "messages_postponed", "gauge", "Messages held by x-delayed-message exchanges until their delay expires",
+    expose(e, "messages_postponed", "gauge", "Delayed messages that are not due yet",
            t->machines.postponed);
     expose(e, "messages_half", "gauge", "Half messages whose transactions are open", t->machines.halves);
     expose(e, "messages_half_overdue", "gauge",

@@ -50,7 +50,7 @@ static void put_archive(struct http *h, struct exposition *e)
     json_t *status = archive_status_here(h), *age_ms = json_object_get(status, "age_ms");
     expose_head(e, "archive_age_seconds", "gauge",
                 "Age of the newest state that the archive can restore. +Inf on a restored cluster until its archive is "
-                "started or stopped. Otherwise absent if this site writes no archive");
+                "started or stopped, and otherwise absent without an archive");
     if (slice_is(json_text(status, "state"), "inherited"))
         buf_printf(e->out, "%sarchive_age_seconds +Inf\n", e->prefix);
     if (age_ms) put_age(e, "archive_age_seconds", (uint64_t)json_integer_value(age_ms));
