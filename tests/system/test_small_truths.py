@@ -4,6 +4,7 @@ import datetime
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 
@@ -103,3 +104,33 @@ def test_leaving_is_a_success():
             process.kill()
             process.wait()
         assert f"SuccessExitStatus={EXIT_LEFT}\n" in UNIT and f"RestartPreventExitStatus=78 {EXIT_LEFT}\n" in UNIT, "the unit"
+
+
+def test_the_unit_allows_the_sockets_that_the_node_needs():
+    """Each address family in the source is allowed, and so is the one through which the C library lists addresses"""
+    sources = "".join(path.read_text() for folder in ("base", "config", "replication", "node")
+                      for path in (places.ROOT / folder).rglob("*.c"))
+    needed = set(re.findall(r"\bAF_[A-Z0-9]+\b", sources.replace("getifaddrs", "AF_NETLINK"))) - {"AF_UNSPEC"}
+    assert needed == set(re.search(r"^RestrictAddressFamilies=(.*)", UNIT, re.MULTILINE)[1].split())
+
+
+def test_the_build_refuses_a_libraft_that_copies(tmp_path):
+    """The installed libraft is accepted, and refused once it copies a configuration as the source after 0.22.1 does"""
+    (tmp_path / "newer.c").write_text("""
+        #include <raft.h>
+        int __real_raft_step(struct raft *, struct raft_event *, struct raft_update *);
+        int __wrap_raft_step(struct raft *raft, struct raft_event *event, struct raft_update *update)
+        {
+            struct raft_snapshot_metadata *given = event->start.metadata, copy = *given;
+            raft_configuration_init(&copy.configuration);
+            raft_configuration_add(&copy.configuration, given->configuration.servers[0].id, "2", RAFT_VOTER);
+            event->start.metadata = &copy;
+            return __real_raft_step(raft, event, update);
+        }""")
+    subprocess.run(["cc", "-c", "newer.c"], cwd=tmp_path, check=True)
+    (tmp_path / "CMakeLists.txt").write_text(
+        f"cmake_minimum_required(VERSION 3.21)\nproject(probe C)\ninclude({places.ROOT}/replication/group/raft_probe.cmake)\n")
+    for libraries, code in ("raft", 0), (f"-Wl,--wrap=raft_step;{tmp_path}/newer.o;raft", 1):
+        done = subprocess.run(["cmake", "-B", "build", "-G", "Ninja", f"-Draft_probe_libraries={libraries}"], cwd=tmp_path,
+                              capture_output=True, text=True, check=False)
+        assert (done.returncode, "newer than the release" in done.stderr) == (code, bool(code)), done.stderr
