@@ -178,7 +178,7 @@ def start_up(options, settings):
     """Starts what does not run yet, waits until it serves, and sends a message through; gives the cluster."""
     cluster = describe(options, settings)
     cluster.lock()
-    if cluster.binary == str(DEFAULT_BINARY):
+    if not options.binary and cluster.binary == str(DEFAULT_BINARY):
         build_node(say)
     if not cluster.serve_streams():
         say("the stream protocol is disabled because its ports were in use when the cluster was created")

@@ -66,7 +66,7 @@ def up(options: argparse.Namespace, say: Say) -> Pair:
     pair = describe(options)
     for cluster in pair.sites.values():
         cluster.lock()
-    if pair.sites[1].binary == str(DEFAULT_BINARY):
+    if not options.binary and pair.sites[1].binary == str(DEFAULT_BINARY):
         build_node(say)
     pair.start_wan()
     for name in pair.start_nodes((options.site,) if options.site else SITES):

@@ -8,7 +8,9 @@ import tempfile
 
 import pytest
 
+import cluster_command
 import kit
+import pair_command
 import places
 from cluster import Cluster
 from cluster_layout import Layout, new_layout, standby_layout
@@ -105,3 +107,22 @@ def test_standby():
         pair.ctl(1, "standby", "switchover")
         command(directory, "up")
         assert json.loads(command(directory, "status", "--json"))["primary"] == 2, "the primary"
+
+
+@pytest.mark.parametrize("words", [[], ["--standby"]])
+def test_a_given_binary_is_not_built(monkeypatch, tmp_path, words):
+    """--binary prevents the build even if it names build/warrend"""
+    def stop(*_):
+        raise InterruptedError
+
+    built = []
+    module = pair_command if words else cluster_command
+    monkeypatch.setattr(module, "build_node", built.append)
+    monkeypatch.setattr(Cluster, "serve_streams", stop)
+    monkeypatch.setattr(Pair, "start_wan", stop)
+    for count, more in enumerate((["--binary", str(places.DEFAULT_BINARY)], [])):
+        monkeypatch.setattr(sys, "argv", ["cluster", "up", "--dir", str(tmp_path / str(count)), *words, *more])
+        options = cluster_command.parse_arguments()
+        with pytest.raises(InterruptedError):
+            pair_command.up(options, print) if words else cluster_command.up(options)
+        assert len(built) == count
