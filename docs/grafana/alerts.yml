@@ -4,14 +4,22 @@ groups:
   - name: warren
     rules:
       # The first part knows a job of any name by its metrics of the last day, even if its targets have disappeared.
+      # The last two find a target that is down with its whole cluster, or its whole site of a pair, in a job that has others.
       - alert: WarrenNoNodeAnswers
         expr: >-
           (group by (job, namespace) (last_over_time(warren_members[1d])) unless on (job, namespace) warren_members)
           or max by (job, namespace) (up{job="warren"}) == 0
+          or group by (job, namespace) (
+          last_over_time(rabbitmq_identity_info[1d]) and on (job, instance) (up == 0 and last_over_time(warren_members[1d]))
+          unless on (job, instance)
+          (last_over_time(rabbitmq_identity_info[1d]) and on (job, rabbitmq_cluster_permanent_id) rabbitmq_identity_info))
+          or group by (job, namespace) (
+          last_over_time(warren_site_info[1d]) and on (job, instance) up == 0 and on (job, pair) warren_site_info
+          unless on (job, instance) (last_over_time(warren_site_info[1d]) and on (job, pair, side) warren_site_info))
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'No node of the job {{ $labels.job }} answers Prometheus'
+          summary: 'No node of a cluster in the job {{ $labels.job }} answers Prometheus'
           description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'
       # It leaves out the kinds that have a rule of their own below. Its severity is the finding's.
       - alert: WarrenFinding

@@ -16,7 +16,7 @@ tests:
       - {eval_time: 6m30s, alertname: WarrenNoNodeAnswers}
       - eval_time: 8m
         alertname: WarrenNoNodeAnswers
-        exp_alerts: [{exp_labels: {job: warren, severity: critical}, exp_annotations: {summary: 'No node of the job warren answers Prometheus', description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'}}]
+        exp_alerts: [{exp_labels: {job: warren, severity: critical}, exp_annotations: {summary: 'No node of a cluster in the job warren answers Prometheus', description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'}}]
       - {eval_time: 9m, alertname: WarrenNoNodeAnswers}
   - name: one site has never answered, the targets of another disappear, and a third runs
     interval: 1m
@@ -28,8 +28,43 @@ tests:
       - eval_time: 4m
         alertname: WarrenNoNodeAnswers
         exp_alerts:
-          - {exp_labels: {job: warren, severity: critical}, exp_annotations: {summary: 'No node of the job warren answers Prometheus', description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'}}
-          - {exp_labels: {job: south, severity: critical}, exp_annotations: {summary: 'No node of the job south answers Prometheus', description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'}}
+          - {exp_labels: {job: warren, severity: critical}, exp_annotations: {summary: 'No node of a cluster in the job warren answers Prometheus', description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'}}
+          - {exp_labels: {job: south, severity: critical}, exp_annotations: {summary: 'No node of a cluster in the job south answers Prometheus', description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'}}
+  - name: two clusters share a job, and one loses both nodes in turn; the first had been a cluster by itself
+    interval: 1m
+    input_series:
+      - {series: 'up{job="warren",instance="a"}', values: '1x9'}
+      - {series: 'warren_members{job="warren",instance="a"}', values: '1x9'}
+      - {series: 'rabbitmq_identity_info{job="warren",instance="a",rabbitmq_cluster_permanent_id="east"}', values: '1x9'}
+      - {series: 'up{job="warren",instance="b1"}', values: '1 0x8'}
+      - {series: 'warren_members{job="warren",instance="b1"}', values: '1 stale'}
+      - {series: 'rabbitmq_identity_info{job="warren",instance="b1",rabbitmq_cluster_permanent_id="west"}', values: '1 stale'}
+      - {series: 'up{job="warren",instance="b2"}', values: '1x4 0x4'}
+      - {series: 'warren_members{job="warren",instance="b2"}', values: '1x4 stale'}
+      - {series: 'rabbitmq_identity_info{job="warren",instance="b2",rabbitmq_cluster_permanent_id="west"}', values: '1x4 stale'}
+      - {series: 'rabbitmq_identity_info{job="warren",instance="b1",rabbitmq_cluster_permanent_id="alone"}', values: '1 stale'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WarrenNoNodeAnswers}
+      - eval_time: 7m
+        alertname: WarrenNoNodeAnswers
+        exp_alerts: [{exp_labels: {job: warren, severity: critical}, exp_annotations: {summary: 'No node of a cluster in the job warren answers Prometheus', description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'}}]
+  - name: the sites of a pair share a job, and the standby loses both nodes in turn
+    interval: 1m
+    input_series:
+      - {series: 'up{job="warren",instance="a"}', values: '1x9'}
+      - {series: 'warren_members{job="warren",instance="a"}', values: '1x9'}
+      - {series: 'warren_site_info{job="warren",instance="a",role="primary",pair="7",side="1"}', values: '1x9'}
+      - {series: 'up{job="warren",instance="b1"}', values: '1 0x8'}
+      - {series: 'warren_members{job="warren",instance="b1"}', values: '1 stale'}
+      - {series: 'warren_site_info{job="warren",instance="b1",role="standby",pair="7",side="2"}', values: '1 stale'}
+      - {series: 'up{job="warren",instance="b2"}', values: '1x4 0x4'}
+      - {series: 'warren_members{job="warren",instance="b2"}', values: '1x4 stale'}
+      - {series: 'warren_site_info{job="warren",instance="b2",role="standby",pair="7",side="2"}', values: '1x4 stale'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WarrenNoNodeAnswers}
+      - eval_time: 7m
+        alertname: WarrenNoNodeAnswers
+        exp_alerts: [{exp_labels: {job: warren, severity: critical}, exp_annotations: {summary: 'No node of a cluster in the job warren answers Prometheus', description: 'Run warrenctl cluster_status. Start the nodes if they are down, or else repair the connection from Prometheus. If the nodes are permanently lost, see docs/operate/disaster-recovery.md'}}]
   - name: three members, then two, then one, seen from a
     interval: 1m
     input_series:

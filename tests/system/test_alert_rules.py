@@ -59,7 +59,8 @@ def test_their_figures_exist():
         assert len(wanted) > 10, f"hardly any figure is found in the rules: {wanted}"
 
         def missing():
-            served = {name for node in made.nodes for name in re.findall(r"^([a-z_]+)", node.get("/metrics")[1].decode(), re.MULTILINE)}
+            served = {name for node in made.nodes     # The names of metrics, and those of labels.
+                      for name in re.findall(r"(?:^|[{,])([a-z_]+)", node.get("/metrics")[1].decode(), re.MULTILINE)}
             # test_witness_operations.py and test_archive.py read the last two.
             return wanted - served - STANDBY_METRICS - {"warren_witness_up", "warren_archive_age_seconds"}
         kit.wait_for("all figures of the rules", lambda: not missing() or print(missing()), 60, 0.5)
