@@ -23,7 +23,7 @@ RETURNS = 60
 
 def finding(node, kind, at_once=False):
     """Waits until doctor lists a finding of that kind, and returns it."""
-    query, words = ("?patience=0", ["--patience", "0"]) if at_once else ("", [])
+    query, words = ("?grace_period=0", ["--grace-period", "0"]) if at_once else ("", [])
     kit.wait_for(kind, lambda: any(one["kind"] == kind for one in node.get_json(f"/api/findings{query}")["findings"]))
     listed = json.loads(exits_with(DATA, WARRENCTL, "--url", url_of(node), "doctor", "--formatter", "json", *words).stdout)
     [found] = [one for one in listed["findings"] if one["kind"] == kind]
@@ -96,7 +96,7 @@ def test_poison_message_and_hung_worker():
         found = finding(node, "hung_consumer", at_once=True)
         assert name in found["cause"] and found["object"] == {"type": "queue", "name": "jobs", "vhost": "/"}, found
         assert "No findings." in warrenctl(node, "doctor"), "a worker that may only be busy"
-        warrenctl(node, "doctor", "--patience=-1", expect=USAGE)
+        warrenctl(node, "doctor", "--grace-period=-1", expect=USAGE)
         warrenctl(node, *shlex.split(found["command"])[1:])
         kit.wait_for("the messages are requeued", lambda: Api(node).get("/queues/%2F/jobs")["messages_ready"] == 20)
         worker.abort()

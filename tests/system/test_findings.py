@@ -37,7 +37,7 @@ def wait_for_kind(node, kind, query="", subject=None):
 
 
 def wait_for_end(node, kind):
-    kit.wait_for(f"the end of {kind}", lambda: kind not in [one["kind"] for one in listed(node, "?patience=0")], interval=0.25)
+    kit.wait_for(f"the end of {kind}", lambda: kind not in [one["kind"] for one in listed(node, "?grace_period=0")], interval=0.25)
 
 
 def run_command(node, finding):
@@ -89,7 +89,7 @@ def test_applications(cluster):
             for queue in (*routine, "forgotten", "dropping"):
                 kit.publish(client, queue, [b"more"])
             kit.get(client, "polled")
-            found = {one["object"]["name"]: one for one in listed(other, "?patience=3") if one["kind"] == "no_consumers"}
+            found = {one["object"]["name"]: one for one in listed(other, "?grace_period=3") if one["kind"] == "no_consumers"}
             return found.keys() >= {"forgotten", "refusing", "dropping"} and found
         growing = kit.wait_for("the growing queue", grow, interval=0.25)
         assert len(growing) == 3 and growing["forgotten"]["object"] == {"type": "queue", "name": "forgotten", "vhost": "/"}
@@ -100,10 +100,11 @@ def test_applications(cluster):
             api.delete(f"/queues/%2F/{queue}/contents")
         wait_for_end(node, "no_consumers")
 
-        hung = wait_for_kind(node, "hung_consumer", "?patience=5", "held")
+        hung = wait_for_kind(node, "hung_consumer", "?grace_period=5", "held")
         [connection] = [one["name"] for one in api.get("/connections") if one["node"] != api.get("/overview")["node"]]
-        assert connection in hung["cause"] and "'billing-7'" in hung["cause"] and hung["patience_ms"] == 60_000
-        assert wait_for_kind(node, "hung_consumer", "?patience=5", "job")["patience_ms"] == 900_000, "one job, and nothing waits for it"
+        assert connection in hung["cause"] and "'billing-7'" in hung["cause"] and hung["grace_period_ms"] == 60_000
+        assert wait_for_kind(node, "hung_consumer", "?grace_period=5", "job")["grace_period_ms"] == 900_000, \
+            "one job, and nothing waits for it"
         run_command(node, hung)
         wait_for_end(node, "hung_consumer")
 
@@ -124,13 +125,13 @@ def test_applications(cluster):
         run_command(node, parked)
 
         warrenctl(node, "pause_queue", "--", strange)
-        run_command(node, wait_for_kind(other, "queue_paused", "?patience=0", strange))
+        run_command(node, wait_for_kind(other, "queue_paused", "?grace_period=0", strange))
         wait_for_end(node, "queue_paused")
 
         kit.declare(client, "full", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
         fill(node, "feeder", [b"dead"], arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "full"})
         reject(client, "feeder")
-        wait_for_kind(other, "dead_letters_wait", "?patience=1", "feeder")
+        wait_for_kind(other, "dead_letters_wait", "?grace_period=1", "feeder")
 
         kit.publish(client, "misspelt", [b"lost"], exchange="amq.topic", mandatory=False)
         unroutable = wait_for_kind(other, "unroutable")
@@ -145,12 +146,12 @@ def test_applications(cluster):
     add_user(api, "tenant", "tenant", "management", vhost="other")
     add_user(api, "member", "member", "management")
     kit.kill(cluster.nodes[2])
-    wait_for_kind(node, "node_down", "?patience=0")
-    reply = Api(node, "tenant", "tenant").get("/findings?patience=0")
+    wait_for_kind(node, "node_down", "?grace_period=0")
+    reply = Api(node, "tenant", "tenant").get("/findings?grace_period=0")
     assert (reply["findings"], reply["pending"], reply["complete"]) == ([], [], False)
-    seen = {one["kind"] for one in listed(node, "?patience=0", user="member", password="member")}
+    seen = {one["kind"] for one in listed(node, "?grace_period=0", user="member", password="member")}
     assert "vhost_blocked" in seen and "node_down" not in seen
-    api("GET", "/findings?patience=soon", expect=400)
+    api("GET", "/findings?grace_period=soon", expect=400)
 
 
 def test_nodes(tmp_path):
@@ -163,24 +164,25 @@ def test_nodes(tmp_path):
         assert listed(node) == []
         third.start()
         kit.wait_for("its return", lambda: third.get("/health/serving")[0] == 200)
-        assert wait_for_kind(node, "maintenance", "?patience=0")["command"] == f"warrenctl -n {third.name} revive"
+        assert wait_for_kind(node, "maintenance", "?grace_period=0")["command"] == f"warrenctl -n {third.name} revive"
         assert listed(node) == listed(third) == []
         warrenctl(third, "revive")
         wait_for_end(node, "maintenance")
 
         kit.terminate(third)
-        assert "stopped gracefully" in wait_for_kind(node, "node_down", "?patience=0")["cause"]
+        assert "stopped gracefully" in wait_for_kind(node, "node_down", "?grace_period=0")["cause"]
         assert listed(node) == []
         authority, config = Authority(tmp_path, days=90), tmp_path / "tls.conf"
         files = zip(("cacertfile", "certfile", "keyfile"), (authority.file, *authority.issue("node", days=90)))
         config.write_text((third.dir / "warren.conf").read_text() + "".join(f"\ncluster.ssl.{key} = {file}\n" for key, file in files))
         third.process.start([cluster.binary, "--config", str(config)])
-        kit.wait_for("the reason", lambda: "cluster.ssl differs" in wait_for_kind(node, "node_down", "?patience=0")["cause"], interval=0.25)
-        alone = json.loads(run_warrenctl("--config", config, "doctor", "--patience", "0", "--formatter", "json", code=DATA))
+        kit.wait_for("the reason", lambda: "cluster.ssl differs" in wait_for_kind(node, "node_down", "?grace_period=0")["cause"],
+                     interval=0.25)
+        alone = json.loads(run_warrenctl("--config", config, "doctor", "--grace-period", "0", "--formatter", "json", code=DATA))
         assert len({one["object"]["name"] for one in alone["findings"] if one["kind"] == "node_down"}) == 2
         kit.terminate(third)
         kit.start(cluster, third)
-        kit.wait_for("an empty list", lambda: not listed(node, "?patience=0"), interval=0.25)
+        kit.wait_for("an empty list", lambda: not listed(node, "?grace_period=0"), interval=0.25)
 
         set_watermark(second, 1)
         kit.wait_for("the lost margin", lambda: "lost its margin" in wait_for_kind(node, "memory_alarm")["cause"])
@@ -195,7 +197,7 @@ def test_nodes(tmp_path):
         assert wait_for_kind(node, "lost_majority")["command"] == "warrenctl recover"
         assert [one["kind"] for one in listed(node)] == ["lost_majority", "node_down", "node_down"]
         kit.start(cluster, second, third)
-        kit.wait_for("an empty list", lambda: not listed(node, "?patience=0"), interval=0.25)
+        kit.wait_for("an empty list", lambda: not listed(node, "?grace_period=0"), interval=0.25)
 
 
 def test_links_and_certificates(tmp_path):
@@ -226,11 +228,11 @@ def test_links_and_certificates(tmp_path):
         set_shovel(api, "out", src_queue="q", dest_uri="amqp://", dest_queue=None, dest_exchange="amq.headers")
         wait_for_end(node, "link_down")
         fill(node, "q", [b"nowhere"])
-        wait_for_kind(node, "link_undeliverable", "?patience=0", "out")
+        wait_for_kind(node, "link_undeliverable", "?grace_period=0", "out")
 
         journal = {"vhost": "warren-migration", "component": "migration", "name": "cutover", "value": {"is_paused": True}}
         api("POST", "/definitions", {"vhosts": [{"name": "warren-migration"}], "parameters": [journal]})
-        wait_for_kind(node, "clients_paused", "?patience=0")
+        wait_for_kind(node, "clients_paused", "?grace_period=0")
 
 
 def test_disk_filled_by_another_program():
@@ -284,10 +286,19 @@ def test_sites():
     with two_sites() as (a, b):
         pair(a, b)
         for site in (a, b):
-            kit.wait_for("an empty list", lambda: not listed(site.first, "?patience=0"), interval=0.25)
+            kit.wait_for("an empty list", lambda: not listed(site.first, "?grace_period=0"), interval=0.25)
         kit.terminate(b.first)
         fail_over(a, b)
-        wait_for_kind(b.first, "standby_behind", "?patience=0")
+        wait_for_kind(b.first, "standby_behind", "?grace_period=0")
         a.start()
         a.wait(role="fenced")
         assert "fenced" in wait_for_kind(a.first, "site_refuses_clients")["cause"]
+
+
+def test_each_warning_is_a_finding():
+    """Different warnings about the cluster are all listed, each once although both nodes report it"""
+    with kit.cluster(nodes=2, settings={"cluster.groups": 1, "mqtt.max_session_expiry_interval_seconds": "{node}00"}) as made:
+        node = made.nodes[0]
+        warnings = kit.wait_for("two warnings", lambda: (found := Api(node).get("/cluster/members")["warnings"])[1:] and found)
+        kit.wait_for("their findings", lambda: sorted(warnings) == sorted(
+            one["cause"] for one in listed(node, "?grace_period=0") if one["kind"] == "cluster_warning"), interval=0.25)

@@ -108,12 +108,12 @@ class Pair:
             raise Stopped(f"{self.rabbit.api.url} no longer leads to the RabbitMQ of this cut-over; repeat the command with a URL that "
                           "the switch does not change")
 
-    def outages(self, patience_s: float = PROBE_S) -> list[str]:
+    def outages(self, timeout_s: float = PROBE_S) -> list[str]:
         """Names what is down or frozen. Raises Stopped if another command has taken over."""
         def is_out(api: Api, probe: typing.Callable[[], typing.Any]) -> bool:
             api.connection.close()  # A request may have been interrupted.
             try:
-                with Watchdog(patience_s).armed():
+                with Watchdog(timeout_s).armed():
                     return probe() is True
             except Stopped:
                 raise

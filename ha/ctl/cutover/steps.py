@@ -80,14 +80,14 @@ class Cutover:
 
     def _repeat(self, step: typing.Callable[[], str]) -> None:
         """The clients may be waiting, so a short outage must not end the command. No abort can follow the switch, so that waits longer."""
-        deadline, patience_s = None, self.pair.call.timeout if self.state["step"] == SWITCH else min(RETRY_S, self.pair.call.timeout)
+        deadline, timeout_s = None, self.pair.call.timeout if self.state["step"] == SWITCH else min(RETRY_S, self.pair.call.timeout)
         while True:
             try:
                 self.journal.check_owner()
                 self.journal.record(step=step())
                 return
             except Failure as failure:
-                deadline = deadline or time.monotonic() + patience_s
+                deadline = deadline or time.monotonic() + timeout_s
                 if isinstance(failure, Stopped) or (isinstance(failure, Refused) and failure.status < 500) or time.monotonic() > deadline:
                     raise
                 self.pair.progress.show(f"trying again: {failure.text}")

@@ -69,17 +69,17 @@ def not_asked(found: list[Json], code: int) -> Report:
 
 
 def check(call: Call) -> None:
-    if call.option("patience", 0) < 0:
-        raise BadUsage("--patience must be 0 or more seconds")
+    if call.option("grace-period", 0) < 0:
+        raise BadUsage("--grace-period must be 0 or more seconds")
 
 
-@command("doctor", "[--patience <seconds>]", "Lists what is wrong with the cluster and its applications, with each cause and remedy",
-         "Monitoring, observability and health checks", OWN, switches={"patience": int}, check=check, default_timeout=TIMEOUT,
-         details=[("--patience", "after this time, list even what routine work can cause; 0 lists everything at once")],
+@command("doctor", "[--grace-period <seconds>]", "Lists what is wrong with the cluster and its applications, with each cause and remedy",
+         "Monitoring, observability and health checks", OWN, switches={"grace-period": int}, check=check, default_timeout=TIMEOUT,
+         details=[("--grace-period", "after this time, list even what routine work can cause; 0 lists everything at once")],
          examples=[("doctor", "find out what is wrong; this changes nothing, and needs no majority"),
                    ("doctor --formatter json", "for scripts; exit code 0 is healthy, 65 has findings, and any other could not check")])
 def doctor(call: Call) -> Report:
-    query = "" if call.option("patience") is None else f"?patience={call.option('patience')}"
+    query = "" if call.option("grace-period") is None else f"?grace_period={call.option('grace-period')}"
     try:
         return report(call.api.get(findings.PATH + query))
     except Unreachable as error:

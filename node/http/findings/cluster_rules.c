@@ -117,8 +117,10 @@ static void check_warnings(const struct cluster_view *v)
     if (is_degraded && !v->has_drained_node)
         round_report(v->round, (struct condition){FINDING_DEGRADED, .is_certain = v->has_lost_node}, "%s",
                      json_string_value(json_array_get(warnings, 0)));
-    for (size_t i = is_degraded; i < json_array_size(warnings); i++)
-        round_report(v->round, (struct condition){FINDING_CLUSTER_WARNING}, "%s", json_string_value(json_array_get(warnings, i)));
+    for (size_t i = is_degraded; i < json_array_size(warnings); i++) {
+        struct slice text = slice_json(json_array_get(warnings, i));
+        round_report(v->round, (struct condition){FINDING_CLUSTER_WARNING, .detail = text}, "%.*s", SLICE_ARG(text));
+    }
     json_decref(status);
 }
 

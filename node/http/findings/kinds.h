@@ -48,16 +48,16 @@ enum finding_kind {
 };
 
 /* How long a condition must last before it is a finding. */
-enum finding_patience {
-    PATIENCE_NONE = 0,
-    PATIENCE_ROUTINE_MS = 60 * 1000,      /* Restarts, elections and bursts cause it too. */
-    PATIENCE_PLANNED_MS = 15 * 60 * 1000, /* An operator causes it on purpose, for a while. */
+enum finding_grace_period {
+    GRACE_NONE = 0,
+    GRACE_ROUTINE_MS = 60 * 1000,      /* Restarts, elections and bursts cause it too. */
+    GRACE_PLANNED_MS = 15 * 60 * 1000, /* An operator causes it on purpose, for a while. */
 };
 
 struct finding_description {
     const char *name;
     enum finding_severity { FINDING_CRITICAL, FINDING_WARNING } severity;
-    enum finding_patience patience_ms;
+    enum finding_grace_period grace_period_ms;
     const char *object; /* its usual type */
     const char *manual; /* a page below docs/ */
     const char *remedy;

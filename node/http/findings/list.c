@@ -25,11 +25,12 @@ static bool is_visible(struct request *r, const json_t *object)
 /* Several nodes can report the same finding. The one that has seen it for longest is kept. */
 static void merge(json_t *merged, json_t *finding)
 {
-    json_t *identity = json_pack("[O?, O?, O?]", json_object_get(finding, "kind"), json_object_get(finding, "object"),
-                                 json_object_get(finding, "command"));
+    json_t *identity = json_pack("[O?, O?, O?, O?]", json_object_get(finding, "kind"), json_object_get(finding, "object"),
+                                 json_object_get(finding, "command"), json_object_get(finding, "detail"));
+    json_object_del(finding, "detail");
     char *key = json_dumps(identity, JSON_COMPACT);
     const json_t *other = json_object_get(merged, key);
-    bool is_certain = !number_of(finding, "patience_ms"), other_is_certain = !number_of(other, "patience_ms");
+    bool is_certain = !number_of(finding, "grace_period_ms"), other_is_certain = !number_of(other, "grace_period_ms");
     if (!other || (is_certain == other_is_certain ? number_of(finding, "duration_ms") > number_of(other, "duration_ms") : is_certain))
         json_object_set(merged, key, finding);
     free(key);
@@ -55,12 +56,12 @@ static unsigned rank_of(const json_t *finding)
 
 void api_findings_list(struct request *r, struct answer *a)
 {
-    const char *given = request_query(r, "patience");
+    const char *given = request_query(r, "grace_period");
     if (given && (!*given || strlen(given) > 9 || given[strspn(given, "0123456789")])) {
-        answer_bad(a, "patience must be a number of seconds");
+        answer_bad(a, "grace_period must be a number of seconds");
         return;
     }
-    uint64_t patience_ms = given ? strtoull(given, NULL, 10) * 1000 : UINT64_MAX, unlisted = 0;
+    uint64_t grace_period_ms = given ? strtoull(given, NULL, 10) * 1000 : UINT64_MAX, unlisted = 0;
     json_t *replies = peers_ask(r->http->peers, FINDINGS_QUESTION), *merged = json_object(), *finding;
     json_array_insert_new(replies, 0, findings_here(r->http->findings));
     for (size_t i = 0; i < json_array_size(replies); i++) {
@@ -76,7 +77,7 @@ void api_findings_list(struct request *r, struct answer *a)
     json_object_foreach(merged, key, finding) json_array_append(by_rank[rank_of(finding)], finding);
     for (unsigned rank = 0; rank <= FINDING_KINDS; rank++) {
         for (size_t i = 0; (finding = json_array_get(by_rank[rank], i)); i++) {
-            bool is_due = number_of(finding, "duration_ms") >= u64_min(patience_ms, number_of(finding, "patience_ms"));
+            bool is_due = number_of(finding, "duration_ms") >= u64_min(grace_period_ms, number_of(finding, "grace_period_ms"));
             if (is_due) name_client(r, finding);
             json_array_append(is_due ? findings : pending, finding);
         }

@@ -66,7 +66,7 @@ static void check_drops(struct round *r)
     each_shard(r->http, add_drop_counts, &r->after);
     r->after.drops = r->after.drop_count == r->before.drop_count ? json_incref(r->before.drops) : count_drops(r);
     for (void *at = json_object_iter(r->after.drops); at; at = json_object_iter_next(r->after.drops, at)) {
-        if ((uint64_t)json_integer_value(json_array_get(json_object_iter_value(at), 1)) + PATIENCE_ROUTINE_MS < r->now_ms) continue;
+        if ((uint64_t)json_integer_value(json_array_get(json_object_iter_value(at), 1)) + GRACE_ROUTINE_MS < r->now_ms) continue;
         struct reader names = reader_of(slice_of(json_object_iter_key(at), json_object_iter_key_len(at)));
         struct slice vhost = reader_counted(&names), exchange = reader_counted(&names);
         if (r->after.mqtt_drop_count && slice_is(exchange, r->http->params.config->mqtt.exchange)) continue;

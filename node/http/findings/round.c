@@ -45,7 +45,8 @@ static uint64_t remembered_duration_ms(struct round *r, const struct condition *
     struct buf key = {0};
     buf_put_u8(&key, (uint8_t)c->kind);
     buf_put_counted(&key, c->vhost);
-    buf_put_slice(&key, c->name);
+    buf_put_counted(&key, c->name);
+    buf_put_slice(&key, c->detail);
     json_int_t since_ms, progress;
     json_t *before = json_object_getn(r->before.conditions, (const char *)key.data, key.size);
     if (json_unpack(before, "[I, I]", &since_ms, &progress) || progress != (json_int_t)c->progress) since_ms = (json_int_t)r->now_ms;
@@ -59,8 +60,8 @@ void round_report(struct round *r, struct condition c, const char *format, ...)
 {
     const struct finding_description *kind = &finding_kinds[c.kind];
     uint64_t duration_ms = c.duration_ms ? c.duration_ms : remembered_duration_ms(r, &c);
-    uint64_t patience_ms = c.is_certain ? PATIENCE_NONE : c.is_harmless ? PATIENCE_PLANNED_MS : kind->patience_ms;
-    if (++(duration_ms < patience_ms ? r->pending_counts : r->counts)[c.kind] > FINDINGS_LISTED_MAX) return;
+    uint64_t grace_period_ms = c.is_certain ? GRACE_NONE : c.is_harmless ? GRACE_PLANNED_MS : kind->grace_period_ms;
+    if (++(duration_ms < grace_period_ms ? r->pending_counts : r->counts)[c.kind] > FINDINGS_LISTED_MAX) return;
 
     char cause[CAUSE_MAX];
     va_list arguments;
@@ -69,10 +70,10 @@ void round_report(struct round *r, struct condition c, const char *format, ...)
     va_end(arguments);
     json_t *object = json_pack("{s:s, s:o, s:o*}", "type", c.object ? c.object : kind->object, "name", json_slice(c.name), "vhost",
                                c.vhost.size ? json_slice(c.vhost) : NULL);
-    json_array_append_new(r->findings, json_pack("{s:s, s:s, s:o, s:o, s:s, s:o*, s:s, s:o, s:o, s:o, s:o*}", "kind", kind->name,
+    json_array_append_new(r->findings, json_pack("{s:s, s:s, s:o, s:o, s:s, s:o*, s:s, s:o, s:o, s:o, s:o*, s:o}", "kind", kind->name,
         "severity", finding_severity_name(c.kind), "object", object, "cause", json_slice(slice_str(cause)),
         "remedy", c.remedy ? c.remedy : kind->remedy, "command", command_json(c.command ? c.command : kind->command, &c),
         "manual", c.manual ? c.manual : kind->manual, "node", json_slice(slice_str(r->node)),
-        "duration_ms", json_number(duration_ms), "patience_ms", json_number(patience_ms),
-        "connection", c.kind == FINDING_HUNG_CONSUMER ? json_slice(c.argument) : NULL));
+        "duration_ms", json_number(duration_ms), "grace_period_ms", json_number(grace_period_ms),
+        "connection", c.kind == FINDING_HUNG_CONSUMER ? json_slice(c.argument) : NULL, "detail", json_slice(c.detail)));
 }

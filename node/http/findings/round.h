@@ -36,8 +36,9 @@ struct round {
 struct condition {
     enum finding_kind kind;
     struct slice vhost, name, argument; /* of the object and the command */
-    bool is_certain;                    /* Routine work cannot explain it, so it needs no patience. */
-    bool is_harmless;                   /* Nothing waits for its end, so it gets the patience of planned work. */
+    bool is_certain;                    /* Routine work cannot explain it, so it needs no grace period. */
+    bool is_harmless;                   /* Nothing waits for its end, so it gets the grace period of planned work. */
+    struct slice detail;                /* tells several findings of one kind and object apart */
     uint64_t duration_ms;               /* if the rule knows it; otherwise it counts from the first round that saw it */
     uint64_t progress;                  /* That count begins again when this number changes. */
     const char *object, *remedy, *command, *manual; /* instead of the kind's; an empty command is none */

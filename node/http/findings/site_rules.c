@@ -88,9 +88,9 @@ static void check_policies(void *round, json_t *batch)
     for (size_t i = 0; i < json_array_size(batch); i++) {
         const json_t *link = json_array_get(batch, i);
         if (!json_object_get(link, "reason")) continue;
-        round_report(round, (struct condition){FINDING_LINK_MISSING, json_text(link, "vhost"), json_text(link, "name")},
-                     "The policy cannot federate from '%.*s': %.*s.", SLICE_ARG(json_text(link, "upstream")),
-                     SLICE_ARG(json_text(link, "reason")));
+        struct condition c = {FINDING_LINK_MISSING, json_text(link, "vhost"), json_text(link, "name"),
+                              .detail = json_text(link, "upstream")};
+        round_report(round, c, "The policy cannot federate from '%.*s': %.*s.", SLICE_ARG(c.detail), SLICE_ARG(json_text(link, "reason")));
     }
     json_decref(batch);
 }
