@@ -111,6 +111,7 @@ def test_what_a_node_consists_of():
             {"PLAIN": True, "AMQPLAIN": False, "EXTERNAL": False, "RABBIT-CR-DEMO": False}, "mechanisms"
         assert {"rabbitmq_management", "rabbitmq_shovel", "rabbitmq_delayed_message_exchange"} <= set(shown["enabled_plugins"]), \
             shown["enabled_plugins"]
+        assert not {"rabbitmq_prometheus", "rabbitmq_stream", "rabbitmq_mqtt"} & set(shown["enabled_plugins"]), "their ports are closed"
         assert shown["config_files"] and shown["db_dir"], shown
         effective = api.get("/config/effective")
         assert [effective[key] for key in ("auth_mechanisms.1", "default_pass", "node.id", "heartbeat", "management.path_prefix")] == \

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/version.h"
-#include "config/config.h"
+#include "config/plugins.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
@@ -137,34 +137,28 @@ static json_t *mechanisms_json(const struct config *c)
     return array;
 }
 
-/* RabbitMQ's plugins whose work this node does. */
+static bool listens(struct http *h, enum config_plugin_port port)
+{
+    static const int protocols[] = {[CONFIG_PLUGIN_STREAM] = SHARD_SPEAKS_STREAM,       [CONFIG_PLUGIN_STOMP] = SHARD_SPEAKS_STOMP,
+                                    [CONFIG_PLUGIN_WEB_STOMP] = SHARD_SPEAKS_WEB_STOMP, [CONFIG_PLUGIN_WEB_AMQP] = SHARD_SPEAKS_WEB_AMQP,
+                                    [CONFIG_PLUGIN_MQTT] = SHARD_SPEAKS_MQTT,           [CONFIG_PLUGIN_WEB_MQTT] = SHARD_SPEAKS_WEB_MQTT};
+    if (port == CONFIG_PLUGIN_MANAGEMENT) return h->daemon || h->https;
+    if (port == CONFIG_PLUGIN_PROMETHEUS) return h->metrics || h->metrics_https;
+    for (size_t i = 0; i < node_listener_addresses(h->params.node)->count; i++)
+        if ((int)node_settings(h->params.node)->entrances[i].speaks == protocols[port]) return true;
+    return false;
+}
+
+/* RabbitMQ's plugins whose work this node does. As in rabbitmq-plugins, one whose port is closed is not enabled. */
 static json_t *plugins_json(struct http *h)
 {
-    static const struct {
-        const char *name;
-        const char *type; /* of exchanges that it would bring; NULL: something else */
-        bool links;
-    } plugins[] = {{"rabbitmq_consistent_hash_exchange", "x-consistent-hash", false},
-                   {"rabbitmq_delayed_message_exchange", "x-delayed-message", false},
-                   {"rabbitmq_federation", NULL, true},
-                   {"rabbitmq_federation_management", NULL, true},
-                   {"rabbitmq_management", NULL, false},
-                   {"rabbitmq_management_agent", NULL, false},
-                   {"rabbitmq_message_deduplication", "x-message-deduplication", false},
-                   {"rabbitmq_prometheus", NULL, false},
-                   {"rabbitmq_random_exchange", "x-random", false},
-                   {"rabbitmq_recent_history_exchange", "x-recent-history", false},
-                   {"rabbitmq_sharding", "x-modulus-hash", false},
-                   {"rabbitmq_shovel", NULL, true},
-                   {"rabbitmq_shovel_management", NULL, true},
-                   {"rabbitmq_stream", NULL, false},
-                   {"rabbitmq_stream_management", NULL, false}};
     json_t *array = json_array();
-    if (event_exchange_exists(h)) json_array_append_new(array, json_string("rabbitmq_event_exchange"));
-    for (size_t i = 0; i < sizeof plugins / sizeof plugins[0]; i++) {
-        if (plugins[i].type && !topology_knows_exchange_type(slice_str(plugins[i].type))) continue;
-        if (plugins[i].links && !atomic_load(&h->links)) continue;
-        json_array_append_new(array, json_string(plugins[i].name));
+    const char *name;
+    for (size_t i = 0; (name = config_plugin_name(i)); i++) {
+        bool is_enabled = strcmp(name, "rabbitmq_event_exchange") != 0 || event_exchange_exists(h);
+        for (enum config_plugin_port port = 0; port < CONFIG_PLUGIN_PORTS; port++)
+            is_enabled &= !config_plugin_needs(name, port) || listens(h, port);
+        if (is_enabled) json_array_append_new(array, json_string(name));
     }
     return array;
 }
