@@ -178,3 +178,19 @@ def test_export_for_git(tmp_path):
             here, there = (Api(one).get(f"/queues/{name}") for one in (node, other))
             assert all(here.get(key) == there.get(key) for key in ("type", "rabbitmq_defaults", "delivery_limit")), (here, there)
         connect_as(other, "app", "MARK").close()
+
+
+def test_unknown_members_are_refused(node, tmp_path):
+    """A member that would have no effect stops plan and apply, and no export has one"""
+    file = tmp_path / "definitions.json"
+    for member, section, entry in (("argumnets", "queues", {"vhost": "/", "name": "q"}), ("args", "queues", queue("q")),
+                                   ("x-max-length", "queues", queue("q")), ("definition", "queues", queue("q")),
+                                   ("key", "bindings", binding("q", "a")), ("role", "users", {"name": "ann"})):
+        write(file, **{section: [{**entry, member: {}}]})
+        for command in "plan", "apply":
+            assert f"{member} is unknown" in warrenctl(node, command, file, expect=DATA)
+    assert Api(node).get("/queues") == []
+    Api(node).put("/vhosts/full", {"description": "d", "tags": "a", "tracing": True, "consumer_timeout": 60_000, "rabbitmq_defaults": "4.2",
+                                   "default_queue_type": "quorum", "protected_from_deletion": True})
+    Api(node).put("/queues/full/q", {"durable": True})
+    assert "No changes" in warrenctl(node, "plan", write(file, **Api(node).get("/definitions")))

@@ -85,6 +85,7 @@ def test_misspelled_definitions_are_refused():
                            ({"definitions": {"queues": [queue]}}, "section definitions: it is unknown"),
                            ({"error": "not_authorised"}, "no section of definitions"),
                            ({"queues": [{**queue, "argument": {"x-max-length": 1}}]}, "argument is unknown; write arguments"),
+                           ({"queues": [{**queue, "durabel": False}]}, "durabel is unknown; write durable"),
                            ({"queues": [{**queue, "autoDelete": True}]}, "autoDelete is unknown; write auto_delete")):
             for path in "/definitions", "/definitions/%2F", "/cluster/definitions/check":
                 assert text in api.post(path, file, expect=400).json["reason"], json.dumps(file)

@@ -560,7 +560,8 @@ static void import_entry(struct import *i, const struct section *part, const jso
         return;
     }
     const char *not_there = definitions_not_there(part->name, o);
-    bool is_sound = definitions_entry_is_sound(part->name, o, &why);
+    bool is_sound = definitions_entry_is_sound(part->name, o, &why) &&
+                    (i->plan->keeps_existing || definitions_entry_has_known_members(part->name, o, &why));
     if (!is_sound && !i->rehearsal && part->import == import_policy) policy_batch_note_refused(&i->policies, vhost_of(i, o));
     i->section = i->rehearsal ? part->name : NULL;
     i->entry = o;

@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "router/json.h"
 
 /* --- types --- */
@@ -89,7 +90,15 @@ static bool is_spelled_alike(const char *a, const char *b)
     return (!*a && (!*b || !strcmp(b, "s"))) || (!*b && !strcmp(a, "s"));
 }
 
-/* Other unknown members are allowed, because RabbitMQ's versions and its list API add many that say nothing new. */
+/* Returns whether one character is added, missing or wrong, or two are swapped. */
+static bool is_one_typo_apart(const char *a, const char *b)
+{
+    while (*a && *a == *b) a++, b++;
+    if (!*a || !*b) return strlen(a) + strlen(b) == 1;
+    return !strcmp(a + 1, b) || !strcmp(a, b + 1) || !strcmp(a + 1, b + 1) || (a[0] == b[1] && a[1] == b[0] && !strcmp(a + 2, b + 2));
+}
+
+/* An import allows other unknown members, because RabbitMQ's versions and its list API add many that say nothing new. */
 static bool is_spelled_right(const json_t *entry, struct err *why)
 {
     const char *key;
@@ -97,7 +106,8 @@ static bool is_spelled_right(const json_t *entry, struct err *why)
     json_object_foreach((json_t *)entry, key, value)
     {
         for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
-            if (!is_spelled_alike(key, members[i].name) || json_object_get(entry, members[i].name)) continue;
+            bool is_close = is_spelled_alike(key, members[i].name) || is_one_typo_apart(key, members[i].name);
+            if (!is_close || json_object_get(entry, members[i].name)) continue;
             err_set(why, ERR_INVALID, "%s is unknown; write %s", key, members[i].name);
             return false;
         }
@@ -135,6 +145,39 @@ bool definitions_entry_is_sound(const char *section, const json_t *entry, struct
     if (fits(TABLE, limits)) return true;
     err_set(why, ERR_INVALID, "%s must be a JSON object", member);
     return false;
+}
+
+bool definitions_entry_has_known_members(const char *section, const json_t *entry, struct err *why)
+{
+    static const struct {
+        const char *section, *members[12];
+    } known[] = {
+        {"users", {"name", "password", "password_hash", "hashing_algorithm", "password_scram", "tags", "limits"}},
+        {"vhosts", {"name", "description", "tags", "metadata", "limits", "default_queue_type", "tracing", "protected_from_deletion",
+                    "consumer_timeout", "rabbitmq_defaults"}},
+        {"permissions", {"user", "vhost", "configure", "write", "read"}},
+        {"topic_permissions", {"user", "vhost", "exchange", "write", "read"}},
+        {"global_parameters", {"name", "value"}},
+        {"parameters", {"name", "vhost", "component", "value", "owner"}},
+        {"policies", {"name", "vhost", "pattern", "apply-to", "definition", "priority", "owner", "combine"}},
+        {"queues", {"name", "vhost", "type", "durable", "auto_delete", "arguments", "rabbitmq_defaults"}},
+        {"exchanges", {"name", "vhost", "type", "durable", "auto_delete", "internal", "arguments"}},
+        {"bindings", {"source", "vhost", "destination", "destination_type", "routing_key", "arguments", "properties_key"}},
+    };
+    size_t row = 0;
+    const char *key;
+    json_t *value;
+    while (row < sizeof known / sizeof known[0] && strcmp(known[row].section, section) != 0) row++;
+    CHECK(row < sizeof known / sizeof known[0]);
+    json_object_foreach((json_t *)entry, key, value)
+    {
+        const char *const *member = known[row].members;
+        while (*member && strcmp(*member, key) != 0) member++;
+        if (*member) continue;
+        err_set(why, ERR_INVALID, "%s is unknown in %s; correct it or delete it", key, section);
+        return false;
+    }
+    return true;
 }
 
 /* --- what is not there --- */
