@@ -1,5 +1,7 @@
 """Arguments that change in place, combining policies, and bindings whose values differ only in their width."""
 
+import json
+
 import pytest
 
 import kit
@@ -197,3 +199,20 @@ def test_rolling_upgrade():
         kit.restart(cluster, first)
         bind(first, "queue.unbind", "I")
         assert [bindings(node) for node in cluster.nodes] == [[], [], []]
+
+
+def test_other_arguments_keep_their_types(node, tmp_path):
+    """JSON has no void, bytes or timestamps, but the arguments that a change does not concern stay as they were declared"""
+    typed = {"void": None, "bytes": Typed("x", b"\xff\x00"), "time": Typed("T", 7), "nested": {"void": None}}
+    with kit.connected(node) as connection:
+        kit.declare(connection, "q", arguments={**typed, **OLD})
+    Ctl(node.http_port)("set_queue_arguments", "q", '{"x-max-length": 2}')
+    queue, = Api(node).get("/definitions")["queues"]
+    assert queue["arguments"]["void"] is None and queue["arguments"]["nested"] == {"void": None}
+    queue["arguments"]["x-max-length"] = 3
+    (tmp_path / "file.json").write_text(json.dumps({"queues": [queue]}))
+    Ctl(node.http_port)("apply", str(tmp_path / "file.json"))
+    assert Api(node).get("/queues/%2F/q")["arguments"]["x-max-length"] == 3
+    kit.terminate(node)
+    stored = b"".join(path.read_bytes()[:1 << 20] for path in (node.dir / "data").rglob("*") if path.is_file())
+    assert b"\x05bytesx" in stored and b"\x05bytesS" not in stored and b"\x04timel" not in stored

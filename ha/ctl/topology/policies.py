@@ -137,7 +137,7 @@ def set_queue_arguments(call: Call) -> Report | None:
     if not isinstance(changes, dict):
         raise Failure("Validation failed\n\nthe arguments must be a JSON object\n")
     queue = queue_of(call, name)
-    arguments = {key: value for key, value in {**queue["arguments"], **changes}.items() if value is not None}
+    arguments = {key: value for key, value in {**queue["arguments"], **changes}.items() if changes.get(key, True) is not None}
     call.api.put(path_of("queues", call.vhost, name, "arguments"), {"arguments": arguments})
     if not call.option("dry-run"):
         return None

@@ -128,3 +128,23 @@ json_t *json_table_for_export(struct slice table)
 {
     return json_object_of(table, true);
 }
+
+void json_table_restore_types(struct buf *out, struct slice given, struct slice stored)
+{
+    json_t *rest = json_table_for_export(given);
+    struct reader r = reader_of(stored);
+    struct slice key;
+    struct amqp_value v;
+    while (amqp_table_next(&r, &key, &v)) {
+        json_t *wanted = json_object_getn(rest, (const char *)key.data, key.size);
+        json_t *shown = json_value(&v, false), *exported = json_value(&v, true);
+        if (json_equal(wanted, shown) || json_equal(wanted, exported)) {
+            amqp_table_put_value(out, key, &v);
+            json_object_deln(rest, (const char *)key.data, key.size);
+        }
+        json_decref(shown);
+        json_decref(exported);
+    }
+    table_of_json(out, rest);
+    json_decref(rest);
+}

@@ -1,5 +1,6 @@
 #include "node/http/state/operations.h"
 
+#include "node/formats/json/json_amqp.h"
 #include "node/protocols/rules/activemq.h"
 #include "node/protocols/rules/forwarding.h"
 /* --- Permissions --- */
@@ -112,6 +113,18 @@ static struct slice arguments_of(const struct change *change)
     return change->kind == CHANGE_BIND ? change->binding.arguments : (struct slice){0};
 }
 
+static enum rule_result plan_arguments(struct principal *p, struct queue_request request, struct declare_plan *plan,
+                                       struct refusal *refusal)
+{
+    const struct queue_record *queue = topology_queue(access_topology(p), buf_slice(&p->vhost), request.name);
+    struct buf arguments = {0};
+    json_table_restore_types(&arguments, request.arguments, queue ? queue->arguments : (struct slice){0});
+    request.arguments = buf_slice(&arguments);
+    enum rule_result result = declare_queue_arguments(p, &request, plan, refusal);
+    buf_close(&arguments);
+    return result;
+}
+
 enum rule_result operation_plan(struct principal *p, struct change *change, struct declare_plan *plan,
                                 struct refusal *refusal)
 {
@@ -121,7 +134,7 @@ enum rule_result operation_plan(struct principal *p, struct change *change, stru
     case CHANGE_DECLARE_QUEUE:
         return declare_queue(p, &change->queue, plan, refusal);
     case CHANGE_QUEUE_ARGUMENTS:
-        return declare_queue_arguments(p, &change->queue, plan, refusal);
+        return plan_arguments(p, change->queue, plan, refusal);
     case CHANGE_DELETE_QUEUE:
         return declare_delete_queue(p, change->queue.name, change->delete_flags, plan, refusal);
     case CHANGE_DECLARE_EXCHANGE:
