@@ -52,7 +52,7 @@ def test_install() -> None:
 @pytest.mark.limit(240)
 def test_rolling_restart() -> None:
     """The rolling restart of the manual restarts each of three nodes"""
-    shown = commands.blocks((ROOT / "docs/operate/upgrade.md").read_text(encoding="utf-8"), "console")[0].rpartition("$ ")[2]
+    shown = commands.blocks((ROOT / "docs/operate/upgrade.md").read_text(encoding="utf-8"), "console")[2].rpartition("$ ")[2]
     with kit.cluster(settings={"cluster.groups": 2}) as made:
         (made.dir / "ssh").write_text(f'#!/bin/sh\n[ "$*" = "root@127.0.0.1 systemctl restart warren" ] && exec {restart_command(made)}\n')
         (made.dir / "ssh").chmod(0o755)
@@ -65,9 +65,9 @@ def test_rolling_restart() -> None:
 @pytest.mark.limit(300)
 @pytest.mark.extended
 def test_upgrade_and_rollback() -> None:
-    """The manual's commands upgrade one node, roll it back, and then upgrade the cluster"""
+    """The manual's commands check the cluster, upgrade one node, roll it back, and then upgrade the cluster"""
     shown = commands.blocks((ROOT / "docs/operate/upgrade.md").read_text(encoding="utf-8"), "console")
-    upgrade, rollback = (block.removeprefix("$ ") for block in shown[1:])
+    check, upgrade, _, rollback = (block.rpartition("\n$ ")[2].removeprefix("$ ") for block in shown)
     old = binary_of(last_release.LATEST)
     with running_cluster(haproxy=False, binary=old, settings={"cluster.groups": 2}) as made:
         first, second, _ = made.nodes
@@ -83,6 +83,7 @@ def test_upgrade_and_rollback() -> None:
             exits_with(0, "sh", "-c", command.replace("-n NODE", f"-n {second.name}"), env=environment, cwd=made.dir)
             return [not os.path.samefile(f"/proc/{node.process.pid()}/exe", old) for node in made.nodes]
 
+        assert upgraded_by(check) == [False, False, False]
         assert upgraded_by(f"{upgrade.strip()} --this-node -n NODE") == [False, True, False]
         assert upgraded_by(rollback) == [False, False, False]
         assert upgraded_by(upgrade) == [True, True, True]

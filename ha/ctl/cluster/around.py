@@ -12,10 +12,11 @@ from ..cli.outcome import CONFIGURATION, DATA, USAGE, BadUsage, Failure
 from ..client import facts
 from ..commands import OWN, command
 from ..migrate.migrate_state import FINISH_BRIDGE, has_bridge
-from .cluster import members_of
+from .cluster import MEMBERS_UNKNOWN, members_of
+from .upgrade_check import check_upgrade
+from .upgrade_survey import LEVEL_OF_VERSION_1_2, is_old
 
 HA = pathlib.Path(__file__).resolve().parents[2]
-LEVEL_OF_VERSION_1_2 = 15       # Rolling upgrades start from this feature level, which is also the last with the migration bridge.
 MODES = ("balance", "warren")
 WILDCARDS = ("0.0.0.0", "::", "")
 AMQP_KINDS = {"amqp": 5672, "amqp/ssl": 5671}   # listeners' protocols, and where clients expect them
@@ -155,7 +156,7 @@ def restart_order(members, leader):
 
 def upgrade_obstacles(call: Call, members: list[dict[str, typing.Any]]) -> typing.Iterator[str]:
     """Yields why these members must not get this version one at a time. A node that is upgraded already can still go back."""
-    if not any(0 < member.get("level", 0) <= LEVEL_OF_VERSION_1_2 for member in members):
+    if not any(map(is_old, members)):
         return
     cluster = call.api.get("/api/cluster/members")
     if len(cluster["members"]) > 1 and 0 < cluster["level"] < LEVEL_OF_VERSION_1_2:
@@ -166,15 +167,22 @@ def upgrade_obstacles(call: Call, members: list[dict[str, typing.Any]]) -> typin
         yield FINISH_BRIDGE
 
 
-@command("upgrade", "plan", "Prints the steps of a rolling upgrade, and any problems that block it", "Upgrade", OWN,
-         words=(1, 1), check=lambda call: check_plan(call),
-         examples=[("upgrade plan", "exits with 69 if a problem blocks the upgrade, such as a stopped node or an alarm")])
+@command("upgrade", "<check | plan>", "Lists the objects that an upgrade from 1.2 affects, or the steps of a rolling upgrade",
+         "Upgrade", OWN, words=(1, 1), check=lambda call: check_plan(call),
+         examples=[("upgrade check", "name each affected object with its step, and exit with 65 if there are any"),
+                   ("upgrade plan", "exits with 69 if a problem blocks the upgrade, such as a stopped node or an alarm")])
 def upgrade(call):
     members = members_of(call) or []
+    if call.words[0] == "check":
+        if not members:
+            raise Failure(MEMBERS_UNKNOWN)
+        if obstacles := list(upgrade_obstacles(call, members)):
+            raise Failure("\n".join(obstacles))
+        return check_upgrade(call, members)
     against = [*objections(call, members), *upgrade_obstacles(call, members)]
     leader = call.api.get("/api/cluster/members").get("leader")
     order = restart_order(members, leader)
-    lines = ["Before the upgrade:", "  rabbitmqctl export_definitions definitions.json",
+    lines = ["Before the upgrade:", "  warrenctl upgrade check", "  rabbitmqctl export_definitions definitions.json",
              "  read docs/operate/upgrade.md of the new version; run mixed versions only for the duration of the upgrade"]
     if (call.api.find("/api/standby") or {}).get("role") == "primary":
         lines += ["  upgrade all nodes of the standby first; this site is the primary"]
@@ -195,8 +203,8 @@ def upgrade(call):
 
 
 def check_plan(call):
-    if call.words[0] != "plan":
-        raise BadUsage(f"unknown subcommand '{call.words[0]}'; use plan", USAGE)
+    if call.words[0] not in ("check", "plan"):
+        raise BadUsage(f"unknown subcommand '{call.words[0]}'; use check or plan", USAGE)
 
 
 def objections(call, members):

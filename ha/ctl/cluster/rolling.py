@@ -5,7 +5,7 @@ import time
 
 from ..cli.call import Call
 from ..cli.formatters import Message
-from ..cli.outcome import TEMPORARY, BadUsage, Failure, TimedOut, Unreachable
+from ..cli.outcome import DATA, TEMPORARY, BadUsage, Failure, TimedOut, Unreachable
 from ..client import one_node
 from ..commands import OWN, command
 from . import rolling_journal
@@ -13,6 +13,8 @@ from .around import restart_order, upgrade_obstacles
 from .cluster import MEMBERS_UNKNOWN
 from .rolling_journal import Journal
 from .rolling_node import Member, Turn, check_downtime, is_following, members_after_election, own_facts, say, variables_of
+from .upgrade_check import check_upgrade
+from .upgrade_survey import is_old
 
 STEP_TIMEOUT = 300.0
 
@@ -105,6 +107,24 @@ def check_again(call: Call, members: list[Member], previous: Member, journal: Jo
     check_states([member for member in members_after_election(call)["members"] if member["id"] in ids], journal)
 
 
+def check_changes(call: Call) -> None:
+    """Stops before an upgrade from 1.2 that affects objects, unless the operator has accepted that."""
+    is_accepted = call.option("accept-changes")
+    try:
+        report = check_upgrade(call, members_after_election(call)["members"])
+    except Failure as failure:
+        if not is_accepted:
+            raise Failure(f"{failure.text}\nTo continue without the upgrade check, add --accept-changes.", failure.code) from None
+        say(f"Continuing without the upgrade check: {failure.text}")
+        return
+    is_refused = report.code and not is_accepted
+    for line in report.text.splitlines() if is_refused or not call.quiet else ():
+        say(line)
+    if is_refused:
+        raise Failure("no node was restarted, because an upgrade to this version affects the objects above. Take the steps that you "
+                      "need, and add --accept-changes for the rest", DATA)
+
+
 def restart(call: Call, members: list[Member], journal: Journal) -> Message:
     take_up(call, journal, members)
     check_states(members, journal)
@@ -116,6 +136,8 @@ def restart(call: Call, members: list[Member], journal: Journal) -> Message:
     waiting.sort(key=lambda member: int(member["id"]) != journal.current)
     if obstacles := list(upgrade_obstacles(call, waiting)):
         raise Failure("\n".join(obstacles))
+    if any(map(is_old, waiting)) and not finished and not journal.current:
+        check_changes(call)
     for member in waiting:
         if member["running"]:
             check_downtime(calls[member["id"]], member)
@@ -155,13 +177,15 @@ def check_command(call: Call) -> None:
         raise BadUsage("--run is required; it gives the command that restarts one node")
 
 
-@command("rolling", "--run <command> [--this-node] [--allow-downtime] [--from-start] [--timeout <timeout>]",
+@command("rolling", "--run <command> [--this-node] [--allow-downtime] [--accept-changes] [--from-start] [--timeout <timeout>]",
          "Restarts or upgrades a cluster by running a command for one node at a time", "Upgrade", OWN, check=check_command,
-         switches={"run": str, "this-node": bool, "allow-downtime": bool, "from-start": bool}, default_timeout=STEP_TIMEOUT, explains=True,
+         switches={"run": str, "this-node": bool, "allow-downtime": bool, "accept-changes": bool, "from-start": bool},
+         default_timeout=STEP_TIMEOUT, explains=True,
          details=[("--run <command>", "a shell command that restarts the node. It runs on this machine, with the variables WARREN_NODE, "
                                       "WARREN_HOST and WARREN_NODE_ID"),
                   ("--this-node", "restart only the target node, for tools that visit the servers themselves"),
                   ("--allow-downtime", "continue if the cluster cannot spare a node, for example because it has only two"),
+                  ("--accept-changes", "continue although warrenctl upgrade check lists objects that the upgrade affects"),
                   ("--from-start", "also restart the nodes that an interrupted run has finished"),
                   ("--timeout <timeout>", "the limit for each wait (default: 300 s, and one hour for a node to catch up)")],
          examples=[("rolling --run 'ssh \"root@$WARREN_HOST\" systemctl restart warren'", "restart all nodes; repeat it after a failure"),

@@ -189,8 +189,10 @@ is_outdated() {
 }
 
 roll() {
+    # The package is installed by now, so it is too late for the upgrade check to refuse. The warrenctl of 1.2 has no such option.
+    accept=$(warrenctl help rolling | grep -o -m 1 -e --accept-changes || true)
     # shellcheck disable=SC2016 # The command reads the variable itself.
-    XDG_STATE_HOME=$state service=$service warrenctl --quiet rolling --this-node --allow-downtime \
+    XDG_STATE_HOME=$state service=$service warrenctl --quiet rolling --this-node --allow-downtime ${accept:+"$accept"} \
         --run '$service restart warren' >/dev/null || fail "the node's log is $log"
 }
 
