@@ -19,27 +19,30 @@ services:
     command: [
       "--set", "cluster.secret_file=/run/secrets/warren", "--set", "cluster.listen=25672", "--set", "cluster.peers.1=warren1:25672",
       "--set", "cluster.peers.2=warren2:25672", "--set", "cluster.peers.3=warren3:25672", "--set", "node.id=1", "--set", "node.name=warren@warren1",
-      "--set", "cluster.founders_timeout_ms=0"]
+      "--set", "cluster.founders_timeout_ms=0",
+      "--set", "kafka.listeners.tcp.1=9092", "--set", "kafka.advertised_host=${WARREN_KAFKA_HOST:-127.0.0.1}"]
     volumes: ["warren1:/var/lib/warren"]
   warren2:
     <<: *node
     command: [
       "--set", "cluster.secret_file=/run/secrets/warren", "--set", "cluster.listen=25672", "--set", "cluster.peers.1=warren1:25672",
       "--set", "cluster.peers.2=warren2:25672", "--set", "cluster.peers.3=warren3:25672", "--set", "node.id=2", "--set", "node.name=warren@warren2",
-      "--set", "cluster.founders_timeout_ms=0"]
+      "--set", "cluster.founders_timeout_ms=0",
+      "--set", "kafka.listeners.tcp.1=9092", "--set", "kafka.advertised_host=${WARREN_KAFKA_HOST:-127.0.0.1}"]
     volumes: ["warren2:/var/lib/warren"]
   warren3:
     <<: *node
     command: [
       "--set", "cluster.secret_file=/run/secrets/warren", "--set", "cluster.listen=25672", "--set", "cluster.peers.1=warren1:25672",
       "--set", "cluster.peers.2=warren2:25672", "--set", "cluster.peers.3=warren3:25672", "--set", "node.id=3", "--set", "node.name=warren@warren3",
-      "--set", "cluster.founders_timeout_ms=0"]
+      "--set", "cluster.founders_timeout_ms=0",
+      "--set", "kafka.listeners.tcp.1=9092", "--set", "kafka.advertised_host=${WARREN_KAFKA_HOST:-127.0.0.1}"]
     volumes: ["warren3:/var/lib/warren"]
   haproxy:
     image: haproxy:lts
     depends_on: [warren1, warren2, warren3]
-    ports: ["127.0.0.1:5672:5672", "127.0.0.1:15672:15672"]
-    # ha/haproxy/generate --listen '*:5672' --listen-http '*:15672' --node a=warren1:5672:15672 --node b=warren2:5672:15672 --node c=warren3:5672:15672 > ha/deploy/haproxy.cfg
+    ports: ["127.0.0.1:5672:5672", "127.0.0.1:15672:15672", "127.0.0.1:9092:9092"]
+    # ha/haproxy/generate --listen '*:5672' --listen-http '*:15672' --listen-kafka '*:9092' --node a=warren1:5672:15672 --node b=warren2:5672:15672 --node c=warren3:5672:15672 > ha/deploy/haproxy.cfg
     volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
 
 volumes: {warren1: {}, warren2: {}, warren3: {}}

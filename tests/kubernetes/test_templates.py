@@ -34,6 +34,14 @@ def test_chart_files():
     comparing.equal(pod_of(render({}))["spec"]["containers"][0]["image"], f"warren:{load('Chart.yaml')['appVersion']}", "the image")
 
 
+def test_kafka_address():
+    """With a Kafka listener, all nodes advertise the Service, unless the operator has chosen an address"""
+    listener, advertised = "kafka.listeners.tcp.1 = 9092\n", b"\nkafka.advertised_host = warren.shop.svc.cluster.local\n"
+    for extra, expected in ("", False), (listener, True), (listener + "kafka.advertised_host = kafka.example.com", False):
+        files = render({"extraConfiguration": extra}, "--namespace=shop")["Secret", "warren-config"]["data"]
+        comparing.equal(advertised in base64.b64decode(files["warren.conf"]), expected, extra)
+
+
 def test_secret_rotation():
     """The old secret reaches the nodes as a file, from the chart's Secret or from the operator's, and restarts the pods"""
     plain = pod_of(render({}))

@@ -158,6 +158,7 @@ def test_mistakes() -> None:
             (listed + "[all:vars]\nwarren_witness=true\n", "up", "has only a witness", 64),
             (listed + "b warren_id=2 warren_zone=$(HOME)\n", "up", "warren_zone must not contain", 64),
             (listed + "[all:vars]\nwarren_mode=master\n", "up", "warren_mode must be balance or warren", 64),
+            (listed + "[haproxy]\na warren_haproxy_listen_kafka=*:9093\n", "up", "a: set warren_kafka_address", 64),
             (listed + "[haproxy]\na warren_floating_address=mq\n", "up", "must be an IPv4 address", 64),
             (listed + "[haproxy]\na warren_floating_address=127.0.0.9\n", "up", "needs a second server", 64),
             (listed + "[haproxy]\na\nb\n[all:vars]\nwarren_floating_address=127.0.0.1/8\n", "up", "belongs to a", 64),

@@ -80,6 +80,11 @@ mqtt.listeners.ssl.1 = {{ int $v.containerPorts.mqttTls }}
 {{- if has "rabbitmq_web_mqtt" $plugins }}
 web_mqtt.tcp.port = {{ int $v.containerPorts.webMqtt }}
 {{- end }}
+{{- $extra := include "warren.render" (list . ($v.extraConfiguration | default "")) }}
+{{- if and (contains "kafka.listeners." $extra) (not (contains "kafka.advertised_" $extra)) }}
+
+kafka.advertised_host = {{ include "warren.fullname" . }}.{{ include "warren.domain" . }}
+{{- end }}
 
 queue_leader_locator = {{ $v.queue_leader_locator }}
 {{- if $v.loadDefinition.enabled }}

@@ -15,6 +15,7 @@ warren_web_amqp_port: ""
 warren_mqtt_port: ""
 warren_web_mqtt_port: ""
 warren_kafka_port: ""
+warren_kafka_address: ""
 warren_service_command: systemctl
 warren_haproxy_listen: "*:5672"
 warren_haproxy_listen_http: ""

@@ -23,6 +23,8 @@
       otherwise: warren_zone must not contain ' or $(
     - good: "{{ warren_own_mode in ['balance', 'warren'] }}"
       otherwise: warren_mode must be balance or warren
+    - good: "{{ not warren_proxies_kafka or warren_kafka_address is search('.:[0-9]+$') }}"
+      otherwise: set warren_kafka_address to the HOST:PORT at which Kafka clients reach HAProxy
     - good: "{{ warren_is_witness or warren_witness | lower in ['false', 'no', 'off', '0'] }}"
       otherwise: warren_witness must be true or false
     - good: "{{ warren_servers | length > 0 and warren_site | length - warren_servers | length <= 1 }}"

@@ -31,6 +31,10 @@ warren_transport: "{{ 'ssl' if warren_tls_certificate else 'tcp' }}"
 warren_has_stomp: "{{ true if warren_stomp_port or warren_web_stomp_port else false }}"
 warren_web_stomp_has_tls: "{{ true if warren_web_stomp_port and warren_tls_certificate else false }}"
 warren_web_amqp_has_tls: "{{ true if warren_web_amqp_port and warren_tls_certificate else false }}"
+warren_advertises_kafka: "{{ true if warren_kafka_port and warren_kafka_address else false }}"
+warren_proxies_kafka: >-
+  {{ groups['haproxy'] | default([]) | map('extract', hostvars) | map(attribute='warren_haproxy_listen_kafka', default='')
+  | select | list | length > 0 }}
 warren_has_mqtt: "{{ true if warren_mqtt_port or warren_web_mqtt_port else false }}"
 warren_web_mqtt_has_tls: "{{ true if warren_web_mqtt_port and warren_tls_certificate else false }}"
 warren_zone_name: "{{ warren_zone | string }}"
