@@ -12,12 +12,12 @@ struct pattern {
     pcre2_match_context *limits;
 };
 
-static struct pattern *compile(struct slice expression, struct err *err)
+static struct pattern *compile(struct slice expression, uint32_t options, struct err *err)
 {
     int code;
     PCRE2_SIZE offset;
     const uint8_t *text = expression.size ? expression.data : (const uint8_t *)"";
-    pcre2_code *compiled = pcre2_compile(text, expression.size, 0, &code, &offset, NULL);
+    pcre2_code *compiled = pcre2_compile(text, expression.size, options, &code, &offset, NULL);
     if (!compiled) {
         PCRE2_UCHAR why[128];
         pcre2_get_error_message(code, why, sizeof why);
@@ -35,9 +35,14 @@ static struct pattern *compile(struct slice expression, struct err *err)
 
 struct pattern *pattern_create(struct slice expression, struct err *err)
 {
-    struct pattern *p = compile(expression, err);
+    struct pattern *p = compile(expression, 0, err);
     if (p) pcre2_jit_compile(p->code, PCRE2_JIT_COMPLETE); /* where that is not to be had, it is interpreted */
     return p;
+}
+
+struct pattern *pattern_create_whole(struct slice expression)
+{
+    return compile(expression, PCRE2_ANCHORED | PCRE2_ENDANCHORED | PCRE2_UTF, NULL);
 }
 
 void pattern_destroy(struct pattern *p)
@@ -67,7 +72,7 @@ bool pattern_may_match(const struct pattern *p, struct slice text)
 
 bool pattern_matches_once(struct slice expression, struct slice text)
 {
-    struct pattern *p = compile(expression, NULL);
+    struct pattern *p = compile(expression, 0, NULL);
     bool matches = p && pattern_matches(p, text);
     pattern_destroy(p);
     return matches;

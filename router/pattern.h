@@ -15,6 +15,8 @@ struct pattern;
 
 /* NULL: it does not compile; `err` (may be NULL) has the library's words and the place. */
 struct pattern *pattern_create(struct slice expression, struct err *err);
+/* Like pattern_create(), but the expression must match the whole text, as in Kafka's requests. */
+struct pattern *pattern_create_whole(struct slice expression);
 void pattern_destroy(struct pattern *p); /* NULL is fine */
 bool pattern_matches(const struct pattern *p, struct slice text);
 /* Gives up after a few steps, and then returns true. It is false only if pattern_matches() is. */

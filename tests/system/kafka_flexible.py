@@ -88,6 +88,9 @@ REQUESTS: dict[str, tuple[int, int, Any, Any]] = {
 REQUESTS["AddOffsetsToTxn"] = (25, 3, {**PRODUCER, "group": "str"}, {"error": "i16"})
 REQUESTS["EndTxn 3"] = (26, 3, REQUESTS["EndTxn"][2], {"error": "i16"})
 REQUESTS["TxnOffsetCommit 3"] = (28, 3, *REQUESTS["TxnOffsetCommit"][2:])
+# The versions that Kafka 4's tools need.
+REQUESTS["ListOffsets 11"] = (2, 11, {**REQUESTS["ListOffsets"][2], "timeout": "i32"}, REQUESTS["ListOffsets"][3])
+REQUESTS["ListTransactions 2"] = (66, 2, {**REQUESTS["ListTransactions"][2], "pattern": "str"}, REQUESTS["ListTransactions"][3])
 
 
 def frame_of(request: str, fields: dict[str, Any]) -> bytes:

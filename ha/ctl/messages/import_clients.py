@@ -167,7 +167,7 @@ class Clients:
             group: Line = next((one for one in self.api.find(f"{path[:-1]}?details=true") or [] if not one["name"]), {})
         else:
             group = self.api.find(path) or {}
-        current = {entry["stream"]: entry["offset"] for entry in group.get("offsets", [])}
+        current = {entry["stream"]: entry["offset"] for entry in group.get("offsets", []) if entry["offset"] is not None}
         higher = [entry for entry in offsets if entry["offset"] > current.get(entry["stream"], -1)]
         if higher and group.get("members"):
             self.notes.append(f"{name} has members here, and keeps its current offsets.")

@@ -155,7 +155,8 @@ static LAYOUT(list_offsets_topic,
 static LAYOUT(list_offsets_request,
     {INTEGER(replica_id)},
     {INTEGER(isolation_level), .from = 2},
-    {ARRAY(topics, list_offsets_topic)});
+    {ARRAY(topics, list_offsets_topic)},
+    {INTEGER(timeout_ms), .from = 10});
 #undef STRUCT
 
 #define STRUCT struct kafka_list_offsets_partition_result
@@ -221,7 +222,7 @@ static LAYOUT(delete_records_response,
 const struct kafka_api kafka_record_apis[] = {
     {KAFKA_API_PRODUCE, 0, 12, 12, 9, "Produce", &produce_request, &produce_response},
     {KAFKA_API_FETCH, 4, 13, 13, 12, "Fetch", &fetch_request, &fetch_response},
-    {KAFKA_API_LIST_OFFSETS, 1, 7, 7, 6, "ListOffsets", &list_offsets_request, &list_offsets_response},
+    {KAFKA_API_LIST_OFFSETS, 1, 11, 11, 6, "ListOffsets", &list_offsets_request, &list_offsets_response},
     {KAFKA_API_DELETE_RECORDS, 0, 2, 2, 2, "DeleteRecords", &delete_records_request, &delete_records_response},
     {KAFKA_API_INIT_PRODUCER_ID, 0, 5, 5, 2, "InitProducerId", &init_producer_id_request, &init_producer_id_response},
     {0},

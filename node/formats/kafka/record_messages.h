@@ -133,6 +133,7 @@ struct kafka_list_offsets_request {
     int32_t replica_id;
     int8_t isolation_level; /* From version 2. */
     KAFKA_ARRAY(struct kafka_list_offsets_topic) topics;
+    int32_t timeout_ms; /* From version 10. It is for Kafka's remote storage. */
 };
 
 struct kafka_list_offsets_partition_result {

@@ -112,7 +112,8 @@ static LAYOUT(describe_transactions_request,
 static LAYOUT(list_transactions_request,
     {STRINGS(states)},
     {ARRAY(producer_ids, kafka_layout_int64)},
-    {INTEGER(duration_ms), .from = 1, .otherwise = -1});
+    {INTEGER(duration_ms), .from = 1, .otherwise = -1},
+    {STRING(pattern), .from = 2, .is_nullable = true});
 #undef STRUCT
 
 #define STRUCT struct kafka_described_transaction
@@ -154,7 +155,7 @@ const struct kafka_api kafka_transaction_apis[] = {
      &describe_producers_response},
     {KAFKA_API_DESCRIBE_TRANSACTIONS, 0, 0, 0, 0, "DescribeTransactions", &describe_transactions_request,
      &describe_transactions_response},
-    {KAFKA_API_LIST_TRANSACTIONS, 0, 1, 1, 0, "ListTransactions", &list_transactions_request,
+    {KAFKA_API_LIST_TRANSACTIONS, 0, 2, 2, 0, "ListTransactions", &list_transactions_request,
      &list_transactions_response},
     {0},
 };

@@ -95,7 +95,8 @@ struct kafka_described_transaction {
 struct kafka_list_transactions_request {
     kafka_slices states;
     KAFKA_ARRAY(int64_t) producer_ids;
-    int64_t duration_ms; /* From version 1, otherwise -1. */
+    int64_t duration_ms;  /* From version 1, otherwise -1. */
+    struct slice pattern; /* From version 2. It must match a whole transactional ID, unless it is empty. */
 };
 
 /* The response to DescribeTransactions and ListTransactions. */

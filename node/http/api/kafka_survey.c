@@ -1,6 +1,7 @@
 /* A shard only copies bytes. The much slower conversion to JSON runs on the calling thread. */
 #include "node/http/api/kafka_survey.h"
 
+#include "base/map.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/formats/kafka/assignment.h"
 #include "node/http/api/queue_json.h"
@@ -10,11 +11,12 @@
 #include "node/http/state/shards.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/machine/kafka_groups.h"
+#include "router/kafka_topic.h"
 
 enum { ASSIGNED_PARTITIONS_MAX = 100000 /* that are shown of one group */ };
 
 /* Each item of the copy belongs to the last item of a kind before it. */
-enum copied { COPIED_RAFT_GROUP, COPIED_GROUP, COPIED_MEMBER, COPIED_OFFSET };
+enum copied { COPIED_RAFT_GROUP, COPIED_GROUP, COPIED_MEMBER, COPIED_OFFSET, COPIED_UNCOMMITTED };
 
 /* Until kafka_survey_complete(), a group lists its places with a lag: a stream, an offset, and the index of its row or -1. */
 #define PLACES "places"
@@ -53,11 +55,38 @@ static bool reads_topic(const struct survey *v, const struct kafka_group *group,
     return false;
 }
 
+static void copy_offset(struct survey *v, enum copied kind, const struct kafka_group_offset *offset,
+                        const struct queue_record *stream)
+{
+    buf_put_u8(&v->copy, kind);
+    kafka_group_offset_put(&v->copy, offset);
+    buf_put_counted(&v->copy, stream->name);
+    buf_put_varint(&v->stream_ids, stream->id);
+}
+
+/* An assigned partition without a commit counts from its start, or a member that is stuck on its first record would show no
+ * lag. `copied` has the streams that the group has listed already. */
+static void copy_uncommitted(struct survey *v, const struct kafka_group *group, struct slice vhost, struct map_u64 *copied)
+{
+    struct kafka_group_member member;
+    size_t assigned = 0;
+    for (struct sorted_cursor at = {0}; kafka_group_next_member(group, &at, &member);) {
+        struct kafka_assignment a = kafka_assignment_open(member.assignment);
+        while (assigned++ < ASSIGNED_PARTITIONS_MAX && kafka_assignment_next(&a)) {
+            const struct queue_record *stream = kafka_topic_partition(v->topology, vhost, a.topic, (int32_t)a.partition);
+            if (!stream || map_u64_get(copied, stream->id)) continue;
+            map_u64_set(copied, stream->id, v);
+            copy_offset(v, COPIED_UNCOMMITTED, &(struct kafka_group_offset){a.topic, a.partition, stream->id}, stream);
+        }
+    }
+}
+
 static void copy_group(void *arg, const struct kafka_group *group, const struct kafka_group_stat *stat)
 {
     struct survey *v = arg;
     struct kafka_group_member member;
     struct kafka_group_offset offset;
+    struct map_u64 copied = {0};
     if (v->name.data && !slice_equal(v->name, stat->summary.name)) return;
     if (v->vhosts && !json_object_getn(v->vhosts, (const char *)stat->vhost.data, stat->vhost.size)) return;
     if (stat->vhost_id != topology_vhost_id(v->topology, stat->vhost)) return;
@@ -76,11 +105,11 @@ static void copy_group(void *arg, const struct kafka_group *group, const struct 
         const struct queue_record *stream = topology_queue_by_id(v->topology, offset.stream);
         if (!stream || offset.offset < 0) continue;
         if (!v->has_details) offset.metadata = (struct slice){0};
-        buf_put_u8(&v->copy, COPIED_OFFSET);
-        kafka_group_offset_put(&v->copy, &offset);
-        buf_put_counted(&v->copy, stream->name);
-        buf_put_varint(&v->stream_ids, stream->id);
+        if (stat->member_count) map_u64_set(&copied, stream->id, v);
+        copy_offset(v, COPIED_OFFSET, &offset, stream);
     }
+    if (slice_is(stat->summary.protocol_type, "consumer")) copy_uncommitted(v, group, stat->vhost, &copied);
+    map_u64_close(&copied);
 }
 
 static void copy_groups(struct shard *s, void *arg)
@@ -190,7 +219,7 @@ static void add_place(struct survey *v, uint64_t stream, uint64_t offset, bool h
 }
 
 /* Without details, an offset gets a row only if its lag remains to be found. Such a row has a LOG_ID. */
-static void describe_offset(struct survey *v, struct reader *r)
+static void describe_offset(struct survey *v, struct reader *r, bool is_committed)
 {
     struct kafka_group_offset offset;
     CHECK(kafka_group_offset_next(r, &offset));
@@ -200,7 +229,7 @@ static void describe_offset(struct survey *v, struct reader *r)
     json_t *row = NULL;
     if (v->has_details || end == UINT64_MAX) {
         row = partition_json(offset.topic, offset.partition);
-        json_put(row, "offset", json_integer(offset.offset));
+        json_put(row, "offset", is_committed ? json_integer(offset.offset) : json_null());
         json_array_append_new(json_object_get(v->group, "offsets"), row);
     }
     if (v->has_details) {
@@ -228,7 +257,8 @@ json_t *kafka_survey_here(struct http *h, const json_t *task)
         log_use_of(&v.streams, reader_varint(&r));
     log_uses_find_ends(&v.streams, h);
     for (struct reader r = reader_of(buf_slice(&v.copy)); r.at && reader_left(&r);) {
-        switch ((enum copied)reader_u8(&r)) {
+        enum copied kind = reader_u8(&r);
+        switch (kind) {
         case COPIED_RAFT_GROUP:
             items = json_array();
             json_array_append_new(replies, json_pack("{s:i, s:o}", "group", (int)reader_varint(&r), "items", items));
@@ -241,7 +271,8 @@ json_t *kafka_survey_here(struct http *h, const json_t *task)
             describe_member(&v, &r);
             break;
         case COPIED_OFFSET:
-            describe_offset(&v, &r);
+        case COPIED_UNCOMMITTED:
+            describe_offset(&v, &r, kind == COPIED_OFFSET);
             break;
         }
     }
@@ -260,8 +291,8 @@ static uint64_t number_at(const json_t *place, size_t index)
     return (uint64_t)json_integer_value(json_array_get(place, index));
 }
 
-/* A group is as far behind as its slowest partition. Without a commit it lists no places, because only its clients know
- * whether they began at the first record or at the end. Nor does a leader of an older release. */
+/* A group is as far behind as its slowest partition. It lists no places if it has neither a commit nor an assigned
+ * partition. Nor does a leader of an older release. */
 static void put_lag_seconds(json_t *group, const json_t *lags)
 {
     const json_t *places = json_object_get(group, PLACES);

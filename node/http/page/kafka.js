@@ -57,7 +57,7 @@ async function details(vhost, name, context) {
     const group = await get(place);
     async function remove() {
         const names = someOf(Object.keys(group.topics));
-        const offsets = `This deletes ${counted(group.offsets.length, "committed offset")}${names && ` in ${names}`}.`;
+        const offsets = `This deletes ${counted(group.offsets.filter(o => o.offset !== null).length, "committed offset")}${names && ` in ${names}`}.`;
         ask(`Delete the consumer group ${name}`, vhost, offsets, "Its consumers will start where auto.offset.reset says.");
         await call("DELETE", place);
         location.assign("#/kafka");

@@ -4,8 +4,9 @@
 #include "node/protocols/kafka/session/read_plan.h"
 #include "node/queue/content/kafka_convert.h"
 
-enum { LATEST = -1, EARLIEST = -2, HIGHEST = -3 };
-enum { FIRST_VERSION_WITH_HIGHEST = 7 };
+/* All records are local, so the last two have no offset, as in a Kafka without tiered storage. */
+enum { LATEST = -1, EARLIEST = -2, HIGHEST = -3, EARLIEST_LOCAL = -4, LATEST_TIERED = -5, EARLIEST_PENDING_UPLOAD = -6 };
+enum { UNSUPPORTED = INT32_MIN }; /* stands for any other, and for one that the request's version lacks */
 
 /* The record with the highest timestamp is found by bisection, with at most 64 searches by time. The bounds of the
  * segments would not do, because they include deleted records. */
@@ -49,6 +50,13 @@ static void bisect(struct read_partition *p, struct bisection *b)
     }
 }
 
+static bool has_timestamp(int16_t version, int64_t timestamp)
+{
+    static const int16_t first_versions[] = {
+        [-HIGHEST] = 7, [-EARLIEST_LOCAL] = 8, [-LATEST_TIERED] = 9, [-EARLIEST_PENDING_UPLOAD] = 11};
+    return timestamp >= 0 || (timestamp >= EARLIEST_PENDING_UPLOAD && version >= first_versions[-timestamp]);
+}
+
 static struct offset_search *create(struct kafka_session *s, struct kafka_request *r)
 {
     const struct kafka_list_offsets_request *request = &r->body.list_offsets;
@@ -63,7 +71,9 @@ static struct offset_search *create(struct kafka_session *s, struct kafka_reques
             struct bisection *b = &search->bisections[search->plan.count];
             struct read_partition *p = &search->plan.partitions[search->plan.count++];
             *p = (struct read_partition){.topic = topic->name, .index = wanted->index, .timestamp = wanted->timestamp};
-            if (p->timestamp != HIGHEST || r->version < FIRST_VERSION_WITH_HIGHEST) continue;
+            if (!has_timestamp(r->version, p->timestamp)) p->timestamp = UNSUPPORTED;
+            if (p->timestamp == EARLIEST_LOCAL) p->timestamp = EARLIEST;
+            if (p->timestamp != HIGHEST) continue;
             *b = (struct bisection){.is_running = true, .found_ms = KAFKA_NO_TIMESTAMP, .ceiling_ms = INT64_MAX};
             begin_half(p, b);
         }
@@ -75,7 +85,7 @@ static void ask_for_ends(struct read_plan *plan)
 {
     for (uint32_t i = 0; i < plan->count; i++) {
         struct read_partition *p = &plan->partitions[i];
-        if (!p->error && p->timestamp < EARLIEST) p->error = KAFKA_UNSUPPORTED_VERSION; /* Later versions have more. */
+        if (!p->error && p->timestamp == UNSUPPORTED) p->error = KAFKA_UNSUPPORTED_VERSION;
         if (!p->error && read_plan_is_led(plan, p->group)) read_plan_add(plan, p, 0);
     }
     read_plan_ask(plan, STREAM_QUERY_CURRENT_ENDS, 0);

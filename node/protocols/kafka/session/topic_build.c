@@ -25,6 +25,10 @@ enum rule_result kafka_build_topic(struct kafka_session *s, struct kafka_job *jo
             job, KAFKA_INVALID_TOPIC,
             "a topic's name has 1 to %d letters, digits, '.', '_' and '-', and cannot begin with 'amq.'",
             KAFKA_TOPIC_NAME_MAX);
+    /* A monitor would find nothing in such a topic. One that version 1.2 has created remains an ordinary topic. */
+    if (job->creates && (slice_is(job->topic, "__consumer_offsets") || slice_is(job->topic, "__transaction_state")))
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_TOPIC,
+                              "Warren does not have Kafka's internal topics; use OffsetFetch or ListTransactions");
     if (!job->partitions || job->partitions > KAFKA_TOPIC_PARTITIONS_MAX)
         return KAFKA_JOB_FAIL(job, KAFKA_INVALID_PARTITIONS, "a topic must have 1 to %d partitions",
                               KAFKA_TOPIC_PARTITIONS_MAX);

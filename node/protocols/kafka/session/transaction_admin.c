@@ -3,6 +3,7 @@
 #include "node/protocols/kafka/session/group.h"
 #include "node/protocols/kafka/session/transaction.h"
 #include "router/kafka_topic.h"
+#include "router/pattern.h"
 #include "router/replicas.h"
 
 enum { FILTER_ITEMS_MAX = 1024 /* of ListTransactions, which compares each with every ID */ };
@@ -13,11 +14,13 @@ struct listing {
     bool is_calling;
     uint32_t topic;    /* DescribeProducers: r->step counts within this one. */
     struct buf listed; /* struct kafka_described_transaction */
+    struct pattern *pattern; /* ListTransactions: NULL selects all IDs. */
 };
 
 static void destroy_listing(void *state)
 {
     buf_close(&((struct listing *)state)->listed);
+    pattern_destroy(((struct listing *)state)->pattern);
 }
 
 static struct listing *listing_of(struct kafka_request *r)
@@ -110,8 +113,10 @@ enum kafka_progress kafka_describe_transactions(struct kafka_session *s, struct 
 
 /* --- ListTransactions --- */
 
-static bool is_wanted(const struct kafka_list_transactions_request *request, const struct kafka_transaction_summary *summary)
+static bool is_wanted(struct kafka_request *r, const struct kafka_transaction_summary *summary)
 {
+    const struct kafka_list_transactions_request *request = &r->body.list_transactions;
+    const struct pattern *pattern = listing_of(r)->pattern;
     bool has_state = !request->states.count, has_producer = !request->producer_ids.count;
     for (uint32_t i = 0; i < request->states.count; i++)
         has_state |= slice_is(request->states.items[i], kafka_transaction_state_name(summary->state));
@@ -120,7 +125,7 @@ static bool is_wanted(const struct kafka_list_transactions_request *request, con
     if (request->duration_ms >= 0 &&
         (summary->state != KAFKA_TRANSACTION_OPEN || summary->age_ms <= (uint64_t)request->duration_ms))
         return false;
-    return has_state && has_producer;
+    return has_state && has_producer && (!pattern || pattern_matches(pattern, summary->producer.transactional_id));
 }
 
 static enum kafka_progress list_next(struct kafka_session *s, struct kafka_request *r, struct kafka_transaction_call *call)
@@ -128,7 +133,7 @@ static enum kafka_progress list_next(struct kafka_session *s, struct kafka_reque
     struct kafka_transaction_summary summary;
     struct reader next = call->reply;
     int16_t error = KAFKA_OPERATION_NOT_ATTEMPTED;
-    if (kafka_transaction_summary_next(&next, &summary) && is_wanted(&r->body.list_transactions, &summary) &&
+    if (kafka_transaction_summary_next(&next, &summary) && is_wanted(r, &summary) &&
         kafka_transaction_authorize(s, summary.producer.transactional_id, &error) == RULE_WAIT)
         return kafka_wait_for_rule(s);
     if (!error) {
@@ -147,6 +152,8 @@ enum kafka_progress kafka_list_transactions(struct kafka_session *s, struct kafk
     struct listing *l = listing_of(r);
     int16_t *error = &l->response.list_transactions.error;
     if (request->states.count + request->producer_ids.count > FILTER_ITEMS_MAX) *error = KAFKA_INVALID_REQUEST;
+    if (request->pattern.size && !l->pattern) l->pattern = pattern_create_whole(request->pattern);
+    if (request->pattern.size && !l->pattern) *error = KAFKA_INVALID_REGULAR_EXPRESSION;
     if (*error || r->step == topology_home_group_count(access_topology(&s->principal)))
         return respond_with_listed(s, r);
     if (!l->is_calling && !kafka_serves_group(s, 1 + r->step)) {
