@@ -29,7 +29,9 @@ from queue_kit import STREAM
 from standby_kit import wait_caught_up
 
 PARTITIONS = 3
-LOADING, OLD_EPOCH, UNKNOWN_OUTCOME, CONCURRENT, ID_REFUSED, UNSTABLE, ID_NOT_FOUND = 14, 47, 48, 51, 53, 88, 105
+EPOCHS = 32767
+LOADING, OLD_EPOCH, CONCURRENT, ID_REFUSED, UNSTABLE, FENCED, ID_NOT_FOUND, ABORTABLE = 14, 47, 51, 53, 88, 90, 105, 120
+UNKNOWN_OUTCOME, NOT_COMMITTED, UNKNOWN_TO_LIBRDKAFKA = -1, 48, 48
 
 
 def transactional(address: str, name: str = "billing", **settings: Any) -> Any:
@@ -110,8 +112,8 @@ def test_commit_abort_and_fencing() -> None:
 class Producer:
     """A producer that gets a new epoch with each transaction, like Kafka's Java client from version 4.0 on."""
 
-    def __init__(self, client: Connection, name: str = "billing") -> None:
-        reply = ask(client, "InitProducerId", name=name, timeout=600_000, id=-1, epoch=-1)
+    def __init__(self, client: Connection, name: str = "billing", timeout_ms: int = 600_000) -> None:
+        reply = ask(client, "InitProducerId", name=name, timeout=timeout_ms, id=-1, epoch=-1)
         assert reply["error"] == 0
         self.client, self.sequence = client, 0
         self.identity = {"name": name, "id": reply["id"], "epoch": reply["epoch"]}
@@ -192,7 +194,7 @@ def test_epochs_offsets_and_permissions() -> None:
         offsets = {**producer.identity, "group": "workers", "generation": -1, "topics": [{"name": "in", "partitions": [{"offset": 1}]}]}
         kit.wait_for("the commit", lambda: not ask(client, "TxnOffsetCommit", **offsets)["topics"][0]["partitions"][0]["error"])
         assert producer.produce(b"committed") == ask(client, "EndTxn", **delayed, commits=False)["error"] == 0
-        assert ask(client, "EndTxn", **delayed, commits=True)["error"] == UNKNOWN_OUTCOME
+        assert ask(client, "EndTxn", **delayed, commits=True)["error"] == NOT_COMMITTED
         groups = [{"name": "workers", "topics": [{"name": "in", "partitions": [0]}]}]
         for stable, error in (True, UNSTABLE), (False, 0):
             fetched = ask(client, "OffsetFetch", groups=groups, stable=stable)["groups"][0]["topics"][0]["partitions"][0]
@@ -254,22 +256,100 @@ def test_late_requests_within_an_epoch() -> None:
         commit(new, 5)
 
 
+def end_with_version_1(client: Connection, identity: dict[str, Any], commits: bool) -> Any:
+    name = identity["name"].encode()
+    frame = struct.pack(f">hhihh{len(name)}sqh?", 26, 1, 0, -1, len(name), name, identity["id"], identity["epoch"], commits)
+    return struct.unpack(">8xh", client.exchange(frame))[0]
+
+
+def name_software(client: Connection) -> None:
+    client.exchange(struct.pack(">hhihx", 18, 3, 0, -1) + b"\13librdkafka\2b\0")
+
+
+def test_unknown_outcomes() -> None:
+    """A commit whose outcome is forgotten gets an error that neither librdkafka nor franz-go takes for a failure"""
+    with serving_stream() as node, Connection(node.kafka) as client:
+        name_software(client)
+        producer = Producer(client)
+        first = producer.identity
+        producer.transact(b"committed", True)
+        assert producer.end(True) == NOT_COMMITTED, "without a record, no transaction is open"
+        producer.transact(b"later", True)
+        for identity in first, {**first, "name": "expired"}:
+            errors = [ask(client, request, **identity, commits=True)["error"] for request in ("EndTxn", "EndTxn 3")]
+            assert (errors, end_with_version_1(client, identity, True)) == ([UNKNOWN_OUTCOME] * 2, UNKNOWN_TO_LIBRDKAFKA)
+
+
+def test_abort_after_a_timeout() -> None:
+    """A producer of Kafka 4 can abort a transaction that has timed out, and continue, unless another instance has started"""
+    def time_out() -> None:
+        assert producer.produce(b"slow") == 0
+        kit.wait_for("the timeout", lambda: ask(client, "DescribeTransactions", names=["billing"])["found"][0]["state"] != "Ongoing")
+
+    with serving_stream() as node, Connection(node.kafka) as client:
+        producer = Producer(client, timeout_ms=2000)
+        slow = producer.identity
+        time_out()
+        offsets = {**slow, "group": "workers", "generation": -1, "topics": [{"name": "in", "partitions": [{"offset": 1}]}]}
+        assert ask(client, "TxnOffsetCommit", **offsets)["topics"][0]["partitions"][0]["error"] == ABORTABLE
+        assert (producer.end(True), producer.end(False)) == (ABORTABLE, 0)
+        assert ask(client, "EndTxn", **slow, commits=False)["epoch"] == producer.identity["epoch"] == slow["epoch"] + 1
+        producer.transact(b"again", True)
+        time_out()
+        Producer(client).transact(b"new", True)
+        assert producer.end(False) == FENCED
+        wait_for_values(node.kafka, [b"again", b"new"], partitions=1)
+
+
+def test_only_kafkajs_need_not_repeat() -> None:
+    """On a new connection, an EndTxn like that of kafkajs takes effect at once, but one of librdkafka may be late"""
+    with serving_stream() as node, Connection(node.kafka) as client:
+        producer = Producer(client)
+        for is_named, errors in (False, [0]), (True, [CONCURRENT, 0]):
+            assert ask(client, "AddOffsetsToTxn", **producer.identity, group="workers")["error"] == 0
+            with Connection(node.kafka) as new:
+                if is_named:
+                    name_software(new)
+                assert [end_with_version_1(new, producer.identity, True) for _ in errors] == errors
+
+
 @pytest.mark.extended
 def test_kafkajs_while_the_coordinator_moves() -> None:
-    """With the manual's remedy for a refused commit, each transaction of kafkajs takes effect once"""
+    """kafkajs stores offsets, commits and aborts without an error after leaders have moved, and after a node has stopped"""
     with kafka_kit.kafka_cluster(3, settings={"cluster.groups": 1}) as cluster:
-        first, second, _ = cluster.nodes
+        first, second, third = cluster.nodes
         kafka_kit.create_topic(first.kafka, "in")
         Api(first).put("/queues/%2F/beside", {"durable": True})     # It shares the only ordinary Raft group with the coordinator.
         kit.lead(cluster, "beside", first)
         with running("node", SCRIPTS / "kafkajs_transactions.js", first.kafka) as client:
-            for value, leader in (b"before", first), (b"during", second), (b"after", second):
+            for value, leader, ending in ((b"a", first, b"commit"), (b"b", second, b"commit"), (b"c", first, b"abort"),
+                                          (b"d", third, b"offsets"), (b"e", first, b"commit")):
                 client.stdin.write(value + b"\n")
                 wait_for_output([client], b"sent")
                 kit.lead(cluster, "beside", leader)
-                client.stdin.write(b"\n")
-                wait_for_output([client], b"committed")
-        wait_for_values(first.kafka, [b"before", b"during", b"after"], partitions=1)
+                if value == b"e":
+                    kit.terminate(third)
+                client.stdin.write(ending + b"\n")
+                wait_for_output([client], b"ended")
+        wait_for_values(first.kafka, [b"a", b"b", b"d", b"e"], partitions=1)
+        assert kafka_kit.committed(first.kafka, "workers", "in") == {0: 7}
+
+
+@pytest.mark.long
+@pytest.mark.limit(900)
+def test_end_of_the_epochs() -> None:
+    """A producer with an epoch for each transaction gets a new producer ID after 32,767 of them, and loses no record"""
+    with serving_stream() as node, Connection(node.kafka) as client:
+        producer, expected = Producer(client), [b"%d" % number for number in range(EPOCHS + 2)]
+        first = producer.identity
+        for value in expected[:EPOCHS]:
+            producer.transact(value, True)
+        repeated = ask(client, "EndTxn", **{**first, "epoch": EPOCHS - 1}, commits=True)
+        assert (repeated["error"], repeated["id"], repeated["epoch"]) == (0, producer.identity["id"], 0)
+        assert producer.identity["id"] != first["id"]
+        for value in expected[EPOCHS:]:
+            producer.transact(value, True)
+        wait_for_values(node.kafka, expected, partitions=1)
 
 
 def test_compaction() -> None:

@@ -21,8 +21,11 @@ enum {
     STREAM_ABORTED_TRANSACTIONS_MAX = 1 << 20, /* whose records neither retention nor compaction has removed */
 };
 
-/* In place of Kafka's error code: the step was based on an outdated state, which the reply's summary corrects. */
-enum { KAFKA_TRANSACTION_OUTDATED = 255 };
+/* These take the place of Kafka's error code. */
+enum {
+    KAFKA_TRANSACTION_FORGOTTEN = 254, /* The transaction may have been committed or aborted. */
+    KAFKA_TRANSACTION_OUTDATED = 255,  /* The step was based on an outdated state, which the reply's summary corrects. */
+};
 
 enum kafka_transaction_state {
     KAFKA_TRANSACTION_NONE,
@@ -36,6 +39,7 @@ enum kafka_transaction_state {
 enum kafka_step_flag {
     KAFKA_STEP_HAS_OWN_EPOCH = 1, /* The producer gets a new epoch with each transaction, so `serial` is not checked. */
     KAFKA_STEP_ONLY_VERIFIES = 2, /* An addition succeeds only if the open transaction has all its parts already. */
+    KAFKA_STEP_OF_VERSION_1_3 = 4, /* It may resume after a timeout, and may get KAFKA_TRANSACTION_FORGOTTEN. */
 };
 
 struct kafka_transaction_step {

@@ -10,6 +10,7 @@
 
 enum { LATE_PERCENT = 4, MISHAP_PERMILLE = 8, STALE_MEMBER_PERCENT = 10, OFFSETS_PERCENT = 60 };
 enum { VALUE_BYTES = 300, RIVAL_GAP_MS = 2000, CLOCK_SLACK_MS = 100 };
+enum { API_VERSIONS_NAME_SOFTWARE = 3, END_AFTER_LIBRDKAFKA = 2 }; /* first versions */
 
 static void take_new_id(struct transactor *p)
 {
@@ -29,6 +30,7 @@ static void start_over(struct transactor *p, bool keeps_epoch)
     if (keeps_epoch) return;
     p->producer_id = p->epoch = NONE;
     p->raises_epochs = random_percent(p->c.s->random, 50);
+    p->is_kafkajs = !p->raises_epochs && random_percent(p->c.s->random, 30);
     if (!p->owner) return;
     p->id = p->owner->id;
     p->c.resume_ms = swarm_soon_ms(p->c.s, RIVAL_GAP_MS);
@@ -59,6 +61,7 @@ static void begin(struct transactor *p)
     p->added = p->unacknowledged = 0;
     p->stale_member = NULL;
     p->offsets_answered_on = 0;
+    p->has_sent_end = false;
     KAFKA_TRACE(&p->c, "begins transaction %u of %s in epoch %d", p->transaction->number, p->id->name, p->epoch);
 }
 
@@ -139,28 +142,57 @@ static void act(struct kafka_client *c)
         start_over(p, false); /* A fork has made the member valid again. */
         return;
     }
+    if (p->step == ENDING && p->is_kafkajs && p->has_sent_end) {
+        start_over(p, false);
+        return;
+    }
+    if (p->step == ENDING && !p->raises_epochs && !p->is_kafkajs && p->named_on != c->connection_number) {
+        kafka_client_send(c, KAFKA_API_API_VERSIONS, API_VERSIONS_NAME_SOFTWARE,
+                          &(struct kafka_api_versions_request){slice_str("sim"), slice_str("1")});
+        return;
+    }
     transactor_send(p);
     if (has_load && p->step != INITIALIZING && random_percent(c->s->random, LATE_PERCENT)) delay_request(p);
 }
 
 /* --- Responses --- */
 
+static bool may_be_replaced(const struct transactor *p)
+{
+    return p->init_number != p->id->inits_sent || p->c.k->log.fork_ms;
+}
+
 static bool may_be_fenced(const struct transactor *p)
 {
-    bool may_have_timed_out = swarm_now_ms(p->c.s) + CLOCK_SLACK_MS >= p->idle_ms + p->timeout_ms;
-    return may_have_timed_out || p->init_number != p->id->inits_sent || p->c.k->log.fork_ms;
+    return swarm_now_ms(p->c.s) + CLOCK_SLACK_MS >= p->idle_ms + p->timeout_ms || may_be_replaced(p);
+}
+
+/* Only some clients take INVALID_TXN_STATE for a failed commit, and they have the later versions. */
+static bool reports_abort(const struct transactor *p, int error)
+{
+    if (error == KAFKA_INVALID_TXN_STATE)
+        return p->step == ENDING && p->commits && p->c.pending[0].header.version >= END_AFTER_LIBRDKAFKA;
+    return error == KAFKA_PRODUCER_FENCED || error == KAFKA_INVALID_PRODUCER_EPOCH ||
+           error == KAFKA_INVALID_PRODUCER_ID_MAPPING || error == KAFKA_TRANSACTION_ABORTABLE;
 }
 
 /* Returns true for KAFKA_OK. */
 static bool accept_result(struct transactor *p, int error)
 {
-    bool is_refusal = error == KAFKA_PRODUCER_FENCED || error == KAFKA_INVALID_PRODUCER_EPOCH ||
-                      error == KAFKA_INVALID_PRODUCER_ID_MAPPING;
-    if (!is_refusal && error != KAFKA_INVALID_TXN_STATE) return kafka_client_accept(&p->c, error);
+    bool is_refusal = reports_abort(p, error), is_unknown = p->step == ENDING && error == KAFKA_UNKNOWN_SERVER_ERROR;
+    if (!is_refusal && !is_unknown && error != KAFKA_INVALID_TXN_STATE) return kafka_client_accept(&p->c, error);
     KAFKA_TRACE(&p->c, "is fenced with error %d", error);
     kafka_client_expect(&p->c, p->producer_id != NONE && may_be_fenced(p), "a fatal error without a reason");
     if (is_refusal) transaction_note_aborted(&p->c.k->log, p->transaction, "a request of it was refused");
     p->c.k->counters[COUNT_FENCED]++;
+    if (error == KAFKA_TRANSACTION_ABORTABLE || (p->raises_epochs && p->step == PRODUCING)) {
+        p->commits = false;
+        p->step = ENDING;
+        return false;
+    }
+    bool can_resume = p->raises_epochs && !p->c.s->plan.upgrades_under_load; /* Version 1.2 fences it. */
+    if (can_resume && p->step == ENDING && error == KAFKA_PRODUCER_FENCED)
+        kafka_client_expect(&p->c, may_be_replaced(p), "PRODUCER_FENCED after a mere timeout");
     start_over(p, false);
     return false;
 }
@@ -259,6 +291,8 @@ static void on_ended(struct transactor *p, const struct kafka_end_txn_response *
 {
     struct workload *k = p->c.k;
     KAFKA_TRACE(&p->c, "has error %d for the end of transaction %u", response->error, p->transaction->number);
+    kafka_client_expect(&p->c, !p->is_kafkajs || response->error != KAFKA_CONCURRENT_TRANSACTIONS,
+                        "a request to repeat an EndTxn, which kafkajs cannot do");
     if (!accept_result(p, response->error)) return;
     if (p->commits) transaction_note_committed(&k->log, p->transaction, "its commit was reported");
     else transaction_note_aborted(&k->log, p->transaction, "its abort was reported");
@@ -276,7 +310,8 @@ static void on_ended(struct transactor *p, const struct kafka_end_txn_response *
 static void receive(struct kafka_client *c, const struct sent_request *request, const union kafka_response_body *body)
 {
     struct transactor *p = (struct transactor *)c;
-    if (p->step == INITIALIZING) on_initialized(p, request->sent_ms, &body->init_producer_id);
+    if (request->header.key == KAFKA_API_API_VERSIONS) p->named_on = c->connection_number;
+    else if (p->step == INITIALIZING) on_initialized(p, request->sent_ms, &body->init_producer_id);
     else if (p->step == ADDING_PARTITIONS) on_added(p, error_of(&body->add_partitions));
     else if (p->step == PRODUCING) on_produced(p, &body->produce);
     else if (p->step == ADDING_GROUP) on_added(p, body->add_offsets.error);

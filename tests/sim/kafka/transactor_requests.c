@@ -2,7 +2,7 @@
 #include "tests/sim/kafka/records.h"
 #include "tests/sim/kafka/transactor.h"
 
-enum { INIT_NAMES_EPOCH = 3, OFFSETS_NAME_MEMBER = 3, PRODUCE_HAS_TRANSACTIONS = 3 };
+enum { INIT_NAMES_EPOCH = 3, OFFSETS_NAME_MEMBER = 3, PRODUCE_HAS_TRANSACTIONS = 3, KAFKAJS_VERSION = 1 };
 
 static struct kafka_transactional_producer producer_of(const struct transactor *p)
 {
@@ -19,6 +19,8 @@ static void send_versioned(struct transactor *p, enum kafka_api_key key, int min
                            const void *body)
 {
     if (p->raises_epochs) kafka_client_send(&p->c, key, new_version, body);
+    else if (p->is_kafkajs && min_version <= KAFKAJS_VERSION)
+        kafka_client_send_up_to(&p->c, key, KAFKAJS_VERSION, KAFKAJS_VERSION, body);
     else kafka_client_send_up_to(&p->c, key, min_version, new_version - 1, body);
 }
 
@@ -107,6 +109,7 @@ static void end(struct transactor *p)
         if (transactional_id_has_fenced(p->id, p->granted_ms))
             transaction_note_aborted(&p->c.k->log, t, "its producer was fenced before the commit");
     }
+    p->has_sent_end = true;
     KAFKA_TRACE(&p->c, "%s transaction %u", p->commits ? "commits" : "aborts", t->number);
     send_versioned(p, KAFKA_API_END_TXN, 0, KAFKA_END_TXN_RAISES_EPOCH,
                    &(struct kafka_end_txn_request){producer_of(p), p->commits});

@@ -156,6 +156,9 @@ static enum kafka_progress finish_txn_commit(struct kafka_group_work *w)
 {
     if (w->error == KAFKA_CONCURRENT_TRANSACTIONS || reader_left(&w->reply)) w->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
     if (w->error == KAFKA_PRODUCER_FENCED) w->error = KAFKA_INVALID_PRODUCER_EPOCH;
+    /* kafkajs knows the coordinator's errors under other names than it retries, so this is the only one that it repeats. */
+    bool is_temporary = w->error == KAFKA_COORDINATOR_LOAD_IN_PROGRESS || w->error == KAFKA_NOT_COORDINATOR;
+    if (is_temporary && kafka_transaction_is_of_kafkajs(w->session, w->request)) w->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     return finish_commit(w);
 }
 

@@ -3,6 +3,7 @@
 
 #include "base/map.h"
 #include "base/utf8.h"
+#include "node/protocols/kafka/session/core.h"
 
 enum stage { STAGE_AUTHORIZE, STAGE_ASK, STAGE_WAIT, STAGE_ANSWERED, STAGE_TELL, STAGE_DONE };
 enum { ATTEMPTS_MAX = 4 };    /* after which the client has to ask again */
@@ -54,6 +55,11 @@ enum rule_result kafka_transaction_authorize(struct kafka_session *s, struct sli
     bool is_denied = rule_is_denied(result, &refusal) && !s->refresh_failed;
     *error = is_denied ? KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_NOT_COORDINATOR;
     return result;
+}
+
+bool kafka_transaction_is_of_kafkajs(const struct kafka_session *s, const struct kafka_request *r)
+{
+    return r->version == 1 && !s->core->software_name.size;
 }
 
 struct kafka_transaction_call *kafka_transaction_call(const struct kafka_session *s)
@@ -113,6 +119,7 @@ static void ask(struct kafka_session *s, struct transactions *t)
     uint64_t random;
     s->backend->random_bytes(s->backend->self, &random, sizeof random);
     call->step.spare_producer = (random >> 1) | 1;
+    if (topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_3) call->step.flags |= KAFKA_STEP_OF_VERSION_1_3;
     call->step.items = buf_slice(&call->parts);
     call->step.serial = call->op == KAFKA_GROUP_OP_INIT_PRODUCER ? t->view.instance : t->view.serial;
     bool expects_next = !t->view.is_open || (is_for_offsets(call) && t->view.was_for_offsets);
@@ -231,7 +238,7 @@ static enum stage take_answer(struct kafka_session *s, struct transactions *t)
                                             call->summary.serial, call->summary.instance};
     if (!call->error) plan_shares(s, t);
     if (call->error != KAFKA_TRANSACTION_OUTDATED) return call->error ? STAGE_DONE : STAGE_TELL;
-    bool may_correct = call->op != KAFKA_GROUP_OP_END_TRANSACTION && !is_for_offsets(call);
+    bool may_correct = call->op == KAFKA_GROUP_OP_END_TRANSACTION ? call->is_sent_once : !is_for_offsets(call);
     call->error = may_correct && t->attempts < ATTEMPTS_MAX ? KAFKA_OK : KAFKA_CONCURRENT_TRANSACTIONS;
     return call->error ? STAGE_DONE : STAGE_ASK;
 }

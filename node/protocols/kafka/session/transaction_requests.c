@@ -107,6 +107,17 @@ enum kafka_progress kafka_add_offsets_to_txn(struct kafka_session *s, struct kaf
     return kafka_respond(s, r, &(struct kafka_add_offsets_response){.error = error_of(s, r)});
 }
 
+/* No error means the same to all clients. franz-go takes INVALID_TXN_STATE for a failed commit. librdkafka, which has only
+ * the first versions, takes UNKNOWN_SERVER_ERROR for one, and stops at INVALID_TXN_STATE. */
+static int16_t end_error(const struct kafka_session *s, const struct kafka_request *r)
+{
+    const struct kafka_transaction_call *call = kafka_transaction_call(s);
+    bool is_unknown = call->error == (call->step.flags & KAFKA_STEP_OF_VERSION_1_3 ? KAFKA_TRANSACTION_FORGOTTEN
+                                                                                  : KAFKA_INVALID_TXN_STATE);
+    if (!is_unknown) return error_of(s, r);
+    return (int16_t)(r->version >= OTHERS_KNOW_FENCED ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_INVALID_TXN_STATE);
+}
+
 enum kafka_progress kafka_end_txn(struct kafka_session *s, struct kafka_request *r)
 {
     const struct kafka_end_txn_request *request = &r->body.end_txn;
@@ -115,13 +126,14 @@ enum kafka_progress kafka_end_txn(struct kafka_session *s, struct kafka_request 
             kafka_transaction_begin(s, KAFKA_GROUP_OP_END_TRANSACTION, &request->producer);
         call->step.outcome = request->commits ? KAFKA_TRANSACTION_COMMITTED : KAFKA_TRANSACTION_ABORTED;
         if (r->version >= KAFKA_END_TXN_RAISES_EPOCH) call->step.flags = KAFKA_STEP_HAS_OWN_EPOCH;
+        call->is_sent_once = kafka_transaction_is_of_kafkajs(s, r);
         r->step = STEP_RUN;
     }
     enum kafka_progress progress = kafka_transaction_run(s);
     if (progress != KAFKA_DONE) return progress;
     const struct kafka_transaction_call *call = kafka_transaction_call(s);
     const struct kafka_transactional_producer *next = call->has_summary ? &call->summary.producer : &request->producer;
-    struct kafka_end_txn_response response = {0, error_of(s, r), next->id, next->epoch};
+    struct kafka_end_txn_response response = {0, end_error(s, r), next->id, next->epoch};
     if (response.error) response.producer_id = response.producer_epoch = -1;
     return kafka_respond(s, r, &response);
 }
@@ -162,7 +174,7 @@ static enum kafka_progress add_batches(struct kafka_session *s, const struct kaf
 /* A producer expects none of the coordinator's temporary errors from a partition. */
 static int16_t produce_error(int16_t error)
 {
-    if (error == KAFKA_PRODUCER_FENCED) return KAFKA_INVALID_PRODUCER_EPOCH;
+    if (error == KAFKA_PRODUCER_FENCED || error == KAFKA_TRANSACTION_ABORTABLE) return KAFKA_INVALID_PRODUCER_EPOCH;
     bool is_temporary = error == KAFKA_NOT_COORDINATOR || error == KAFKA_CONCURRENT_TRANSACTIONS;
     return (int16_t)(is_temporary ? KAFKA_NOT_LEADER_OR_FOLLOWER : error);
 }

@@ -11,6 +11,14 @@ static bool is_current(const struct kafka_transactional_id *id, const struct kaf
     return !id->is_fenced && (uint64_t)producer->id == id->base.producer && producer->epoch == id->epoch;
 }
 
+/* A timeout or an operator has aborted the transaction, and no other instance has started. The producer may continue once it
+ * has aborted too, because its next epoch keeps the rest of that transaction out of the next one. */
+static bool may_resume(const struct kafka_transactional_id *id, const struct kafka_transaction_step *step)
+{
+    return step->flags & KAFKA_STEP_HAS_OWN_EPOCH && step->flags & KAFKA_STEP_OF_VERSION_1_3 && id->is_fenced &&
+           !id->is_retired && (uint64_t)step->producer.id == id->base.producer && step->producer.epoch == id->epoch;
+}
+
 /* Puts the summary into the reply, and returns `error`. */
 static int reply(const struct kafka_call *call, const struct kafka_transactional_id *id, int error, struct buf *text)
 {
@@ -127,7 +135,7 @@ static int check_parts(const struct kafka_call *call, struct kafka_transactional
 static bool is_outdated(const struct kafka_transactional_id *id, const struct kafka_transaction_step *step)
 {
     if (step->flags & KAFKA_STEP_ONLY_VERIFIES) return step->serial < id->serial && id->endings[0].instance == id->instance;
-    return !step->flags && step->serial != id->serial + !id->is_open;
+    return !(step->flags & KAFKA_STEP_HAS_OWN_EPOCH) && step->serial != id->serial + !id->is_open;
 }
 
 int kafka_op_add_to_transaction(struct kafka_call *call, struct buf *text)
@@ -136,6 +144,7 @@ int kafka_op_add_to_transaction(struct kafka_call *call, struct buf *text)
     struct kafka_transactional_id *id = kafka_id_find(call);
     struct kafka_transaction_part part;
     if (!id) return KAFKA_INVALID_PRODUCER_ID_MAPPING;
+    if (may_resume(id, step)) return KAFKA_TRANSACTION_ABORTABLE;
     if (!is_current(id, &step->producer)) return KAFKA_PRODUCER_FENCED;
     if (is_outdated(id, step)) return reply(call, id, KAFKA_TRANSACTION_OUTDATED, text);
     int error = check_parts(call, id);
@@ -148,8 +157,20 @@ int kafka_op_add_to_transaction(struct kafka_call *call, struct buf *text)
 
 /* --- EndTxn --- */
 
-/* Answers a request whose transaction is not open. Only PRODUCER_FENCED tells a producer that its commit has failed.
- * INVALID_TXN_STATE claims nothing. Unlike other such errors, it does not invite a client to abort and to try again. */
+static int forgotten(const struct kafka_transaction_step *step)
+{
+    return step->flags & KAFKA_STEP_OF_VERSION_1_3 ? KAFKA_TRANSACTION_FORGOTTEN : KAFKA_INVALID_TXN_STATE;
+}
+
+static int resume(const struct kafka_call *call, struct kafka_transactional_id *id, struct buf *text)
+{
+    CHECK(!id->is_open);
+    id->endings[0].outcome = KAFKA_TRANSACTION_ABORTED; /* The producer may repeat its request. */
+    raise_epoch(call, id);
+    return reply(call, id, KAFKA_OK, text);
+}
+
+/* Answers a request whose transaction is not open. The present epoch has an ending if it has ended any transaction. */
 static int repeat_outcome(const struct kafka_call *call, const struct kafka_transactional_id *id, struct buf *text)
 {
     const struct kafka_transactional_producer *asking = &call->step.producer;
@@ -161,7 +182,7 @@ static int repeat_outcome(const struct kafka_call *call, const struct kafka_tran
         /* A former instance must not learn its successor's epoch. */
         return e->instance == id->instance && !id->is_fenced ? reply(call, id, KAFKA_OK, text) : KAFKA_OK;
     }
-    if (commits) return KAFKA_INVALID_TXN_STATE;
+    if (commits) return is_current(id, asking) ? KAFKA_INVALID_TXN_STATE : forgotten(&call->step);
     return is_current(id, asking) ? KAFKA_OK : KAFKA_PRODUCER_FENCED;
 }
 
@@ -170,7 +191,8 @@ int kafka_op_end_transaction(struct kafka_call *call, struct buf *text)
     const struct kafka_transaction_step *step = &call->step;
     struct kafka_transactional_id *id = kafka_id_find(call);
     bool commits = step->outcome == KAFKA_TRANSACTION_COMMITTED, has_own_epoch = step->flags & KAFKA_STEP_HAS_OWN_EPOCH;
-    if (!id) return commits ? KAFKA_INVALID_TXN_STATE : KAFKA_INVALID_PRODUCER_ID_MAPPING;
+    if (!id) return commits ? forgotten(step) : KAFKA_INVALID_PRODUCER_ID_MAPPING;
+    if (may_resume(id, step)) return commits ? KAFKA_TRANSACTION_ABORTABLE : resume(call, id, text);
     if (!is_current(id, &step->producer)) return repeat_outcome(call, id, text);
     if (!has_own_epoch && step->serial != id->serial) return reply(call, id, KAFKA_TRANSACTION_OUTDATED, text);
     /* Such a producer cannot know whether its first batch has opened the transaction, or still will. */

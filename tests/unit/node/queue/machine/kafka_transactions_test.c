@@ -323,6 +323,33 @@ static void only_a_known_abort_is_reported_as_a_refusal(void **state)
     assert_int_equal(decide(&first, COMMIT), KAFKA_INVALID_TXN_STATE);
 }
 
+static void a_producer_with_its_own_epoch_resumes_after_a_timeout(void **state)
+{
+    struct groups *g = *state;
+    struct instance p = start(g, "a");
+    p.step.flags = KAFKA_STEP_HAS_OWN_EPOCH;
+    open_transaction(&p);
+    produce(&p, 'x');
+    pass(g->coordinator, TIMEOUT_MS);
+    assert_int_equal(decide(&p, ABORT), KAFKA_PRODUCER_FENCED); /* as in the logs of version 1.2 */
+    p.step.flags |= KAFKA_STEP_OF_VERSION_1_3;
+    restart(g->coordinator);
+    struct instance late = p;
+    assert_int_equal(add(&late), KAFKA_TRANSACTION_ABORTABLE);
+    assert_int_equal(decide(&late, COMMIT), KAFKA_TRANSACTION_ABORTABLE);
+    assert_int_equal(decide(&p, ABORT), KAFKA_OK);
+    take_epoch(&p);
+    exchange_control(g);
+    open_transaction(&p);
+    assert_int_equal(produce(&late, 'x'), PARTITION_OLD_EPOCH);
+    assert_int_equal(decide(&late, COMMIT), KAFKA_INVALID_TXN_STATE);
+    assert_int_equal(decide(&late, ABORT), KAFKA_OK);
+    produce(&p, 'a');
+    finish(&p, COMMIT);
+    reads(g, "a");
+    assert_int_equal(decide(&late, COMMIT), KAFKA_TRANSACTION_FORGOTTEN);
+}
+
 static void a_timeout_aborts_and_fences_and_the_id_expires(void **state)
 {
     struct groups *g = *state;
@@ -553,6 +580,7 @@ int main(void)
         TEST(a_batch_needs_its_open_transaction),
         TEST(delayed_commands_do_not_reach_the_next_transaction),
         TEST(only_a_known_abort_is_reported_as_a_refusal),
+        TEST(a_producer_with_its_own_epoch_resumes_after_a_timeout),
         TEST(a_timeout_aborts_and_fences_and_the_id_expires),
         TEST(a_fork_ends_every_transaction_and_retires_the_producer_id),
         TEST(a_salvage_keeps_a_commit_whose_outcome_is_lost),
