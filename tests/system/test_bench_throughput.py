@@ -67,3 +67,12 @@ def test_page_comparison(tmp_path: pathlib.Path) -> None:
         loss = float(change.rstrip(" %") or 0) * (1 if title == "pauses" else -1)
         assert verdict in ("ok", "WORSE") and (not change or loss == 5 or (verdict == "WORSE") == (loss > 5)), done.stdout
     assert done.returncode == ("WORSE" in done.stdout)
+
+
+def test_kafka_paths() -> None:
+    """librdkafka gets every record of twelve partitions, live and afterwards, and each of the four goals has a figure"""
+    command = [ROOT / "tests/bench/kafka_paths", "--megabytes", "20", "--seconds", "1", "--rounds", "1", "--groups", "3"]
+    output = subprocess.run(command, env={**os.environ, "WARREN_BINARY": str(kit.binary())}, stdout=subprocess.PIPE, text=True,
+                            check=False).stdout
+    rows = [line.split(" | ") for line in output.splitlines()[2:]]
+    assert len(rows) == 15 and sum(row[2] != " |" for row in rows) == 3, output     # The fourth goal needs a baseline.

@@ -6,23 +6,18 @@
  * - plain and idempotent send continuously;
  * - flushing is idempotent, and waits for all acknowledgements after every GROUP records;
  * - transactional commits a transaction after every GROUP records. */
-#include <librdkafka/rdkafka.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "tests/bench/kafka_load/client.h"
 
 enum { BATCH = 500, GROUP = 1000, TIMEOUT_MS = 60000, POLL_MS = 10, WARM_UP_S = 1 };
-
-struct setting {
-    const char *name, *value;
-};
 
 struct load {
     const char *brokers, *topic, *window;
@@ -32,40 +27,6 @@ struct load {
     atomic_int_fast64_t consumed;
     atomic_bool stops;
 };
-
-static void require(bool condition, const char *problem)
-{
-    if (condition) return;
-    fprintf(stderr, "warren-kafka-load: %s\n", problem);
-    _exit(1);
-}
-
-static double now_s(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
-}
-
-static void on_report(rd_kafka_t *client, const rd_kafka_message_t *record, void *arg)
-{
-    (void)client, (void)arg;
-    require(!record->err, rd_kafka_err2str(record->err));
-}
-
-/* `settings` ends with a zeroed row. */
-static rd_kafka_t *create_client(const struct load *load, rd_kafka_type_t type, const struct setting *settings)
-{
-    char problem[256] = "";
-    rd_kafka_conf_t *conf = rd_kafka_conf_new();
-    require(!rd_kafka_conf_set(conf, "bootstrap.servers", load->brokers, problem, sizeof problem), problem);
-    for (; settings->name; settings++)
-        require(!rd_kafka_conf_set(conf, settings->name, settings->value, problem, sizeof problem), problem);
-    if (type == RD_KAFKA_PRODUCER) rd_kafka_conf_set_dr_msg_cb(conf, on_report);
-    rd_kafka_t *client = rd_kafka_new(type, conf, problem, sizeof problem);
-    require(client, problem);
-    return client;
-}
 
 static void on_record(rd_kafka_message_t *record, void *arg)
 {
@@ -86,7 +47,7 @@ static void *consume(void *arg)
                                        {"fetch.message.max.bytes", "8000000"},
                                        {"enable.auto.offset.store", "false"},
                                        {0}};
-    rd_kafka_t *client = create_client(load, RD_KAFKA_CONSUMER, settings);
+    rd_kafka_t *client = create_client(load->brokers, RD_KAFKA_CONSUMER, settings);
     rd_kafka_topic_t *topic = rd_kafka_topic_new(client, load->topic, NULL);
     require(topic && !rd_kafka_consume_start(topic, 0, 0), "cannot start the consumer");
     while (!load->stops) rd_kafka_consume_callback(topic, 0, POLL_MS, on_record, load);
@@ -160,7 +121,7 @@ int main(int argc, char **argv)
                                        {0}};
     pthread_t consumer;
     require(!pthread_create(&consumer, NULL, consume, &load), "cannot start a thread");
-    rd_kafka_t *client = create_client(&load, RD_KAFKA_PRODUCER, settings);
+    rd_kafka_t *client = create_client(load.brokers, RD_KAFKA_PRODUCER, settings);
     rd_kafka_topic_t *topic = rd_kafka_topic_new(client, load.topic, NULL);
     require(topic, "the topic's name is invalid");
     if (load.is_transactional) require_success(rd_kafka_init_transactions(client, TIMEOUT_MS));
