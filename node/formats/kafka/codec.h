@@ -192,6 +192,15 @@ enum kafka_decode_result kafka_request_decode(struct slice frame, struct kafka_a
  * An unknown version of ApiVersions is answered in version 0. Any other key and version must be supported, and no string
  * may exceed INT16_MAX bytes, except for error messages, which are shortened. */
 void kafka_response_encode(struct buf *out, const struct kafka_request_header *header, const void *body);
+/* The contents of a field that belong before the byte `at` of an encoded response. `bytes` points into its struct. */
+struct kafka_omission {
+    size_t at;
+    const struct slice *bytes;
+};
+/* Is like kafka_response_encode(), but leaves out the contents of byte fields above `size_max`. The lengths still count
+ * them, and `omissions` gets a struct kafka_omission for each, in order. */
+void kafka_response_encode_around(struct buf *out, const struct kafka_request_header *header, const void *body,
+                                  size_t size_max, struct buf *omissions);
 
 /* Appends a request, including the prefix. `body` points to the request struct for `header->key`. */
 void kafka_request_encode(struct buf *out, const struct kafka_request_header *header, const void *body);

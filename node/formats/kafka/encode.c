@@ -5,6 +5,8 @@ struct encoder {
     struct buf *out;
     int16_t version;
     bool is_flexible;
+    size_t size_max;
+    struct buf *omissions; /* NULL: Nothing is left out. */
 };
 
 static void put_struct(const struct encoder *e, const struct kafka_layout *layout, const uint8_t *from);
@@ -31,6 +33,17 @@ static void put_bytes(const struct encoder *e, size_t prefix_size, struct slice 
     if (bytes.data) buf_put_slice(e->out, bytes);
 }
 
+static void put_or_omit_bytes(const struct encoder *e, const struct slice *bytes, bool is_nullable)
+{
+    if (!e->omissions || bytes->size <= e->size_max) {
+        put_bytes(e, sizeof(int32_t), *bytes, is_nullable);
+        return;
+    }
+    put_length(e, sizeof(int32_t), bytes->size, false);
+    struct kafka_omission omission = {e->out->size, bytes};
+    buf_put(e->omissions, &omission, sizeof omission);
+}
+
 static void put_array(const struct encoder *e, const struct kafka_field *field, const void *from)
 {
     kafka_any_array array;
@@ -49,7 +62,7 @@ static void put_field(const struct encoder *e, const struct kafka_field *field, 
     if (field->type == FIELD_ARRAY) put_array(e, field, from);
     else if (field->type == FIELD_STRING)
         put_bytes(e, sizeof(int16_t), *(const struct slice *)from, field->is_nullable);
-    else if (field->type == FIELD_BYTES) put_bytes(e, sizeof(int32_t), *(const struct slice *)from, field->is_nullable);
+    else if (field->type == FIELD_BYTES) put_or_omit_bytes(e, from, field->is_nullable);
     else if (field->type == FIELD_ID) buf_put(e->out, from, field->size);
     else if (field->type == FIELD_UNUSED) put_unused(e, field);
     else put_integer(e->out, from, field->size);
@@ -75,22 +88,31 @@ static size_t begin_frame(struct buf *out)
     return out->size;
 }
 
-static void end_frame(struct buf *out, size_t start)
+static void end_frame(const struct encoder *e, size_t start)
 {
-    CHECK(out->size - start <= INT32_MAX);
-    buf_set_be32(out, start - KAFKA_SIZE_BYTES, (uint32_t)(out->size - start));
+    size_t size = e->out->size - start;
+    for (size_t at = 0; e->omissions && at < e->omissions->size; at += sizeof(struct kafka_omission))
+        size += ((const struct kafka_omission *)(e->omissions->data + at))->bytes->size;
+    CHECK(size <= INT32_MAX);
+    buf_set_be32(e->out, start - KAFKA_SIZE_BYTES, (uint32_t)size);
 }
 
 void kafka_response_encode(struct buf *out, const struct kafka_request_header *header, const void *body)
 {
+    kafka_response_encode_around(out, header, body, SIZE_MAX, NULL);
+}
+
+void kafka_response_encode_around(struct buf *out, const struct kafka_request_header *header, const void *body,
+                                  size_t size_max, struct buf *omissions)
+{
     const struct kafka_api *api = kafka_api_find(header->key);
     int16_t version = kafka_response_version(api, header->version);
-    struct encoder e = {out, version, kafka_is_flexible(api, version)};
+    struct encoder e = {out, version, kafka_is_flexible(api, version), size_max, omissions};
     size_t start = begin_frame(out);
     buf_put_be32(out, (uint32_t)header->correlation_id);
     if (api->key != KAFKA_API_API_VERSIONS) put_no_tagged_fields(&e);
     put_struct(&e, api->response, body);
-    end_frame(out, start);
+    end_frame(&e, start);
 }
 
 void kafka_request_encode(struct buf *out, const struct kafka_request_header *header, const void *body)
@@ -106,5 +128,5 @@ void kafka_request_encode(struct buf *out, const struct kafka_request_header *he
     e.is_flexible = kafka_is_flexible(api, header->version);
     put_no_tagged_fields(&e);
     put_struct(&e, api->request, body);
-    end_frame(out, start);
+    end_frame(&e, start);
 }

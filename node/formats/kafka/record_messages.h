@@ -4,6 +4,8 @@
 
 #include "node/formats/kafka/types.h"
 
+struct blob;
+
 struct kafka_produce_partition {
     int32_t index;
     struct slice records; /* May be null. */
@@ -103,6 +105,7 @@ struct kafka_fetch_partition_result {
     KAFKA_ARRAY(struct kafka_aborted_transaction) aborted_transactions; /* May be null. */
     int32_t preferred_read_replica;                                     /* From version 11, otherwise -1. */
     struct slice records;
+    struct blob *records_blob; /* It is not encoded. Unless it is NULL, the records lie in it. */
 };
 
 struct kafka_fetch_topic_result {

@@ -308,7 +308,8 @@ static struct kafka_fetch_partition_result deliver(const struct fetch *f, const 
                                                  .last_stable_offset = error ? -1 : (int64_t)p->stable,
                                                  .log_start_offset = error ? -1 : (int64_t)p->first,
                                                  .preferred_read_replica = -1,
-                                                 .records = p->records.size ? p->records : slice_str("")};
+                                                 .records = p->records.size ? p->records : slice_str(""),
+                                                 .records_blob = p->range};
 }
 
 static enum kafka_progress respond(struct kafka_session *s, struct kafka_request *r, struct fetch *f)

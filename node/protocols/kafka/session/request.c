@@ -52,12 +52,38 @@ static void share_records(struct conn *c, size_t start)
     blob_unref(records.blob);
 }
 
+/* A partition's large records are sent from the blob that they were read into. */
+static void put_fetch_response(struct conn *c, const struct kafka_request_header *header, const void *body)
+{
+    struct buf omissions = {0};
+    size_t start = c->output.size;
+    kafka_response_encode_around(&c->output, header, body, OUTPUT_COPIED_MAX, &omissions);
+    if (!omissions.size) {
+        share_records(c, start);
+        return;
+    }
+    struct buf frame = c->output;
+    c->output = (struct buf){0};
+    size_t done = 0;
+    for (size_t at = 0; at < omissions.size; at += sizeof(struct kafka_omission)) {
+        const struct kafka_omission *omission = (const void *)(omissions.data + at);
+        const struct kafka_fetch_partition_result *partition =
+            LIST_ITEM(omission->bytes, const struct kafka_fetch_partition_result, records);
+        buf_put(&c->output, frame.data + done, omission->at - done);
+        done = omission->at;
+        conn_put_body(c, 0, output_hold_create(&c->session.account, partition->records, partition->records_blob));
+    }
+    buf_put(&c->output, frame.data + done, frame.size - done);
+    buf_close(&frame);
+    buf_close(&omissions);
+}
+
 enum kafka_progress kafka_respond(struct kafka_session *s, struct kafka_request *r, const void *body)
 {
     struct kafka_request_header header = {.key = r->key, .version = r->version, .correlation_id = r->correlation_id};
-    size_t start = s->conn.output.size;
-    kafka_response_encode(output_of(s, r), &header, body);
-    if (r->key == KAFKA_API_FETCH) share_records(&s->conn, start);
+    struct buf *out = output_of(s, r);
+    if (r->key == KAFKA_API_FETCH && out == &s->conn.output) put_fetch_response(&s->conn, &header, body);
+    else kafka_response_encode(out, &header, body);
     count_response(s);
     return KAFKA_DONE;
 }

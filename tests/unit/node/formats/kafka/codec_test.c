@@ -33,6 +33,24 @@ static void fill(struct kafka_arena *arena, const struct kafka_layout *layout, u
     }
 }
 
+/* Returns the response with its byte fields left out and then put back. */
+static struct buf encode_in_parts(const struct kafka_request_header *header, const void *body)
+{
+    struct buf around = {0}, omissions = {0}, whole = {0};
+    size_t done = 0;
+    kafka_response_encode_around(&around, header, body, 0, &omissions);
+    for (size_t i = 0; i < omissions.size / sizeof(struct kafka_omission); i++) {
+        const struct kafka_omission *omission = (const struct kafka_omission *)omissions.data + i;
+        buf_put(&whole, around.data + done, omission->at - done);
+        buf_put_slice(&whole, *omission->bytes);
+        done = omission->at;
+    }
+    buf_put(&whole, around.data + done, around.size - done);
+    buf_close(&around);
+    buf_close(&omissions);
+    return whole;
+}
+
 static void check_version(const struct kafka_api *api, int16_t version)
 {
     struct kafka_arena arena = {0};
@@ -55,6 +73,9 @@ static void check_version(const struct kafka_api *api, int16_t version)
     kafka_response_encode(&first, &header, &response);
     assert_int_equal(kafka_response_decode(frame_of(&first), &arena, &header, &response), KAFKA_DECODED);
     kafka_response_encode(&second, &header, &response);
+    assert_true(slice_equal(frame_of(&first), frame_of(&second)));
+    buf_close(&second);
+    second = encode_in_parts(&header, &response);
     assert_true(slice_equal(frame_of(&first), frame_of(&second)));
     buf_close(&first);
     buf_close(&second);
