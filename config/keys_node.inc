@@ -65,11 +65,11 @@
  "A stream protocol listener with TLS, which uses ssl_options.*.",
  .example = "5551"},
 {"stream.advertised_listeners.tcp.", KEY_LIST, AT(stream_advertised.tcp), "", 0, CONFIG_LIST_MAX - 1,
- "The `host:port` at which clients reach the stream listener with the same name or number. It overrides the next "
- "keys.",
+ "The [advertised](./kafka.md#advertised-addresses) `host:port` of the listener with the same name or number.",
  .example = "streams.example.com:5552"},
 {"stream.advertised_listeners.ssl.", KEY_LIST, AT(stream_advertised.ssl), "", 0, CONFIG_LIST_MAX - 1,
- "The same for a stream listener with TLS.", .example = "streams.example.com:5551"},
+ "The [advertised](./kafka.md#advertised-addresses) `host:port` of the listener "
+ "with the same name or number.", .example = "streams.example.com:5551"},
 {"stream.advertised_host", KEY_TEXT, AT(stream_host), "", 0, 0,
  "The host at which stream protocol clients reach this node or its load balancer. Default: the one that they "
  "connected to.",
