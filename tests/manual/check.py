@@ -9,6 +9,7 @@ import subprocess
 from collections.abc import Iterator
 
 import arguments
+import cells
 import ctl_commands
 import described
 import guarantees
@@ -185,6 +186,7 @@ def faults(program: str) -> list[str]:
     found += missing_from_index()
     found += releases.faults(ROOT, manual())
     found += guarantees.faults(ROOT)
+    found += cells.faults(ROOT, manual())
     found += described_files(program, mend=False)
     tool = subprocess.run([ROOT / "ha" / "warrenctl", "help"], capture_output=True, text=True, check=True).stdout
     commands, printed = frozenset(re.findall(r"^   ([a-z_-]+) ", tool, re.MULTILINE)), keys.printed(program)

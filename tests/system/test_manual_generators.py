@@ -66,3 +66,10 @@ def test_events_share_a_row(tmp_path):
                      events.PAGE: "<!-- generated: All -->\n<!-- end -->\n",
                      events.DESCRIPTIONS: "## All\ndisk slow | Both.\ndisk fast | =\n"})
     assert "| `disk slow`, `disk fast` | WARN, INFO | `ms`, `file` | Both. |" in events.generate(tmp_path, KEYS)[events.PAGE]
+
+
+def test_long_cells(tmp_path):
+    """A cell with three sentences is reported, but not one whose further full stops are in code or numbers"""
+    write(tmp_path, {"a.md": "| One. Two, with `a. b` and 1.5 s. | One. [Two.](b.md) `three` too. |\n"})
+    found = list(check.cells.faults(tmp_path, [tmp_path / "a.md"]))
+    assert len(found) == 1 and found[0].endswith("`three` too."), found

@@ -9,7 +9,7 @@
 #include <jansson.h>
 #include <stdint.h>
 
-/* Returns the reply of GET /api/cluster/recovery (docs/reference/http-api.md) as a new reference. Borrows `own_topology`,
+/* Returns the reply of GET /api/cluster/recovery (README.md) as a new reference. Borrows `own_topology`,
  * from survey_topology(), and `surveys`, an array of results of survey_node(). */
 json_t *recovery_plan(const json_t *own_topology, const json_t *surveys, uint32_t group_count);
 

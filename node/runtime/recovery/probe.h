@@ -9,7 +9,7 @@
 
 struct node;
 
-/* Adds the field `found` (docs/reference/http-api.md) to each unreachable item of a plan's `members` whose address replies. */
+/* Adds the field `found` (README.md) to each unreachable item of a plan's `members` whose address replies. */
 void probe_unreachable_members(struct node *n, json_t *members);
 
 #endif
