@@ -1,7 +1,10 @@
 /* The log's files: named, begun, recycled, dropped. */
 #include <stdio.h>
 
+#include "base/u64.h"
 #include "replication/log/log_internal.h"
+
+enum { FIRST_FILE_PART = 32 }; /* of file_size; a node without traffic never gets beyond its first file */
 
 void file_path(const struct log *l, uint64_t sequence, bool is_free, char *path, size_t size)
 {
@@ -44,7 +47,9 @@ struct log_file *file_begin(struct log *l, uint64_t needed, struct record *heade
     f->data_start = file_data_start(header->size);
     f->size = l->params.file_size;
     f->grows = l->avoids_allocation;
-    f->recyclable = f->data_start + needed <= f->size;
+    bool is_small = !before && l->params.reserve;
+    if (is_small) needed = u64_max(needed, f->size / FIRST_FILE_PART);
+    f->recyclable = !is_small && f->data_start + needed <= f->size;
     if (!f->recyclable) f->size = f->data_start + needed;
     else if (l->free_count) f->recycled = l->free_files[--l->free_count];
     f->is_makeshift = f->grows && !f->recycled;

@@ -49,10 +49,18 @@ static void done(struct job *job)
     if (!a->code) file_keep_free(l, a->sequence);
 }
 
+/* Returns whether the log has at most its small first file, and has used less than half of it. */
+static bool is_nearly_empty(const struct log *l)
+{
+    if (l->file_count != 1) return !l->file_count;
+    const struct log_file *f = l->files[0];
+    return f->size < l->params.file_size && f->data_start + 2 * (f->end_lsn - f->first_lsn) < f->size;
+}
+
 void room_ahead(struct log *l)
 {
-    if (l->avoids_allocation) return;
-    if (!l->params.reserve || l->free_count || l->recyclings || l->ahead.running || l->broken || !l->file_count) return;
+    if (l->avoids_allocation || is_nearly_empty(l)) return;
+    if (!l->params.reserve || l->free_count || l->recyclings || l->ahead.running || l->broken) return;
     l->ahead =
         (struct ahead){.job = {.run = run, .done = done}, .log = l, .sequence = l->next_sequence++, .running = true};
     executor_submit(l->params.executor, &l->ahead.job);

@@ -8,7 +8,7 @@ import time
 import pytest
 
 import kit
-from disk_kit import SMALL_WAL, flip_bit, occupy, small_disk
+from disk_kit import SMALL_WAL, flip_bit, occupy, small_disk, small_disks
 from queue_kit import fill
 
 COUNT = 600
@@ -238,6 +238,23 @@ def test_start_on_a_full_disk_without_a_member():
             cluster.wait_ready(kit.PATIENCE, [1, 2])
             with kit.connected(first) as consumer:
                 assert kit.bodies_of(kit.consume(consumer, "found", 10)) == wanted(10)
+
+
+def test_an_empty_node_is_small_and_drains_on_a_full_disk():
+    """A node takes under 20 MiB until it has traffic. If another program then fills the disk, its messages can be consumed one by one"""
+    def size():
+        return sum(path.stat().st_blocks * 512 for path in (node.dir / "data").rglob("*"))
+    bodies = [b"%d" % at for at in range(3000)]
+    with kit.cluster(1) as cluster:
+        node, = cluster.nodes
+        with small_disks(cluster, {node: "256m"}):
+            fill(node, "few", bodies)
+            kit.wait_for("the reserve", (node.dir / "data/reserve").exists)
+            assert size() < 20 << 20
+            occupy(node)
+            with kit.connected(node) as consumer:
+                assert kit.bodies_of(kit.consume(consumer, "few", len(bodies), prefetch=2)) == bodies
+                kit.wait_for("the queue is empty", lambda: node.get_json("/api/queues/%2F/few").get("messages") == 0)
 
 
 @pytest.mark.limit(240)

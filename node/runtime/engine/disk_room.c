@@ -14,6 +14,11 @@ enum {
 };
 
 enum {
+    EMPTY_BYTES = 1 << 20,          /* A node with less data counts as empty. */
+    EMPTY_RESERVE_BYTES = 12 << 20, /* It holds the log's records for consuming that much data, one message at a time. */
+};
+
+enum {
     SLACK_PART = 8, /* of the floor, which stays free above it for acks and compactions */
     SLACK_MIN = 64 << 10, /* Manifests and whole blocks do not shrink with the limit. */
     SLACK_MAX = 8 << 20,
@@ -170,6 +175,7 @@ uint64_t disk_room_reserve(const struct disk_room *r, uint64_t held)
     if (bytes < r->unsaved_bytes * DISK_ROOM_RESERVE_CHECKPOINTS) bytes = r->unsaved_bytes * DISK_ROOM_RESERVE_CHECKPOINTS;
     if (r->limit) bytes = u64_min(bytes, r->limit / 3 * 2);
     uint64_t smallest = bytes / 4;
+    if (r->stored_bytes + r->unsaved_bytes < EMPTY_BYTES) bytes = u64_min(bytes, EMPTY_RESERVE_BYTES);
     if (r->transfer_waits) return u64_min(held, smallest);
     /* A node that starts nearly full, and without a reserve, must not spend its last bytes on segments. */
     if (!held && r->limit && r->free_bytes < smallest) return r->free_bytes / 8 * 7;

@@ -618,6 +618,37 @@ static uint64_t free_file_size(struct bench *b)
     return path ? disk_file_size(b->disk, path) : 0;
 }
 
+static uint32_t most_of_the_first_file(const struct bench *b)
+{
+    return (uint32_t)(b->params.file_size / 48);
+}
+
+static void a_log_without_traffic_has_one_small_file(void **state)
+{
+    (void)state;
+    enum { STARTS = 6 };
+    struct bench b;
+    bench_start(&b);
+    b.params.reserve = true;
+    b.params.file_size = 4 << 20;
+    for (uint64_t index = 1; index <= STARTS; index++) {
+        bench_open(&b);
+        bench_append(&b, 1, index, 1, SIZE);
+        bench_flush(&b);
+        assert_true(log_total_bytes(b.log) < b.params.file_size / 16);
+        assert_int_equal(free_file_size(&b), 0);
+        if (index % 2) bench_close(&b);
+        else bench_crash(&b, index);
+    }
+    bench_open(&b);
+    for (uint64_t index = 1; index <= STARTS; index++) assert_true(bench_holds(&b, 1, index, 1, SIZE));
+    bench_append(&b, 1, STARTS + 1, 1, most_of_the_first_file(&b));
+    bench_flush(&b);
+    assert_int_equal(bench_count_files(&b, ".wal"), 1);
+    assert_int_equal(free_file_size(&b), b.params.file_size);
+    bench_end(&b);
+}
+
 static void flushes_go_between_the_steps_of_the_next_file(void **state)
 {
     (void)state;
@@ -627,7 +658,7 @@ static void flushes_go_between_the_steps_of_the_next_file(void **state)
     b.params.reserve = true;
     b.params.file_size = STEPS * STEP - 1;
     bench_open(&b);
-    bench_append(&b, 1, 1, 1, SIZE);
+    bench_append(&b, 1, 1, 1, most_of_the_first_file(&b));
     log_flush(b.log);
     jobs_step(b.executor);
     for (uint64_t step = 1; step <= STEPS; step++) {
@@ -650,7 +681,7 @@ static void a_file_that_finds_no_room_halfway_is_given_up(void **state)
     b.params.reserve = true;
     b.params.file_size = 4 << 20;
     bench_open(&b);
-    bench_append(&b, 1, 1, 1, SIZE);
+    bench_append(&b, 1, 1, 1, most_of_the_first_file(&b));
     log_flush(b.log);
     jobs_step(b.executor);
     jobs_step(b.executor);
@@ -741,6 +772,7 @@ int main(void)
         cmocka_unit_test(after_a_failed_sync_nothing_is_durable_any_more),
         cmocka_unit_test(a_log_that_cannot_be_synced_does_not_open),
         cmocka_unit_test(the_next_file_is_there_before_the_disk_is_full),
+        cmocka_unit_test(a_log_without_traffic_has_one_small_file),
         cmocka_unit_test(flushes_go_between_the_steps_of_the_next_file),
         cmocka_unit_test(a_file_that_finds_no_room_halfway_is_given_up),
         cmocka_unit_test(a_full_disk_is_waited_for),

@@ -113,7 +113,7 @@ static void what_is_under_way_fits_on_the_shortest_disk(void **state)
 static void the_reserve_is_not_given_to_another_program(void **state)
 {
     (void)state;
-    struct disk_room r = usual(GIB, 0);
+    struct disk_room r = usual(GIB, MIB);
     uint64_t held = disk_room_reserve(&r, 0);
     r.free_bytes = 0;
     assert_int_equal(disk_room_reserve(&r, held), held);
@@ -273,6 +273,11 @@ static void the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log(void **st
     (void)state;
     struct disk_room r = usual(GIB, 0);
     uint64_t bytes = disk_room_reserve(&r, 0);
+    assert_in_range(bytes, 8 * MIB, 16 * MIB); /* until the node has data */
+    r.stored_bytes = MIB;
+    bytes = disk_room_reserve(&r, bytes);
+    r.stored_bytes = 0;
+    assert_int_equal(disk_room_reserve(&r, bytes), bytes);
     assert_true(bytes >= r.checkpoint_log_bytes && bytes >= r.log_file_size);
     r = usual(400 * 1024, 0);
     r.limit = 0;
