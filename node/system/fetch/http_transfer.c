@@ -197,6 +197,7 @@ struct http_transfer *http_transfer_create(const struct http_transfer_options *o
     set_route(t->curl, options);
     set_timeouts(t, options);
     set_tls(t, options->ca_file);
+    if (options->omits_ca_folder) curl_easy_setopt(t->curl, CURLOPT_CAPATH, NULL);
     curl_easy_setopt(t->curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(t->curl, CURLOPT_PRIVATE, t);
     curl_easy_setopt(t->curl, CURLOPT_ERRORBUFFER, t->error);

@@ -27,6 +27,7 @@ struct http_transfer_options {
     const char *proxy;              /* Of the environment's variables, only NO_PROXY applies. */
     const char *ca_file;            /* NULL: the CAs of `tls`, or else those of the system */
     const struct tls_settings *tls; /* of a client */
+    bool omits_ca_folder;           /* of the system; libcurl then parses the CA file once for a whole pool */
     bool follows_redirects;
     bool uses_only_http1;
     bool uses_only_private_addresses;

@@ -10,9 +10,9 @@
 
 enum {
     FIRST_WINDOW = 8,        /* It doubles with each round trip, so a short sequence wastes few requests. */
-    REPLY_MAX_MIN = 1 << 20, /* the lowest limit of a transfer */
+    REPLY_MAX_MIN = 1 << 19, /* the lowest limit of a transfer */
     REPLY_MAX_DECAY = 16,    /* After large objects, the limit shrinks by this fraction with each small one. */
-    SEND_EVERY = 8,          /* objects; sending visits every transfer */
+    SEND_EVERY = 32,         /* objects; sending visits every transfer */
     NUMBER_SIZE = 24,
 };
 
@@ -75,7 +75,7 @@ bool read_ahead_take(struct read_ahead *a, struct buf *content)
 {
     if (a->started == a->next) return false;
     struct web_transfer *transfer = transfer_of(a, a->next);
-    struct web_reply reply = web_transfer_wait(transfer);
+    struct web_reply reply = web_transfer_wait(a->client, transfer);
     bool is_taken = s3_reply_is_success(reply.status, reply.body);
     if (is_taken) buf_put_slice(content, reply.body);
     else a->window = (a->window + 1) / 2; /* The store may be asking for fewer requests. */

@@ -10,7 +10,7 @@
 #include "node/sites/archive/objects/web_client.h"
 
 enum {
-    READ_AHEAD_REQUESTS_MAX = 64,
+    READ_AHEAD_REQUESTS_MAX = 256,
     READ_AHEAD_BYTES_MAX = 128 << 20, /* of all replies together */
     READ_AHEAD_NAME_SIZE = 128,
 };

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-enum { STALL_TIMEOUT_S = 30, IDLE_CONNECTIONS_MAX = 128 };
+enum { STALL_TIMEOUT_S = 30, IDLE_CONNECTIONS_MAX = 512 };
 
 const char *web_variable(const char *name)
 {
@@ -123,6 +123,7 @@ void web_transfer_start(struct web_client *client, struct web_transfer *transfer
     struct http_transfer_options options =
         options_of(client, request, client->is_direct ? NULL : proxy_for(request.url), &transfer->body);
     options.reply_max = reply_max;
+    options.omits_ca_folder = !client->needs_ca_folder; /* With the folder, each connection takes 40 ms of CPU time. */
     transfer->http = http_transfer_create(&options);
     http_transfer_start(transfer->http, client->parallel);
 }
@@ -132,10 +133,11 @@ void web_client_advance(struct web_client *client)
     if (client->parallel) http_pool_advance(client->parallel, NULL);
 }
 
-struct web_reply web_transfer_wait(struct web_transfer *transfer)
+struct web_reply web_transfer_wait(struct web_client *client, struct web_transfer *transfer)
 {
     struct http_transfer_result result = http_transfer_wait(transfer->http);
     const char *body = web_text(&transfer->body);
+    client->needs_ca_folder |= result.is_untrusted;
     return (struct web_reply){
         .status = result.status, .body = slice_of(body, transfer->body.size), .is_too_long = result.is_too_long};
 }

@@ -15,7 +15,8 @@ struct web_client {
     size_t reply_max;
     bool is_direct;        /* It ignores HTTPS_PROXY and HTTP_PROXY. */
 
-    bool has_answered; /* The server has replied at least once. */
+    bool has_answered;    /* The server has replied at least once. */
+    bool needs_ca_folder; /* The system's CA file alone has not been enough for a transfer. */
     struct http_pool *pool, *parallel; /* for web_client_send(), and for the transfers */
 };
 
@@ -54,7 +55,7 @@ void web_transfer_start(struct web_client *client, struct web_transfer *transfer
 /* Sends and receives for all transfers, without waiting. */
 void web_client_advance(struct web_client *client);
 /* Advances all transfers until this one is done. The reply has no failure or route, and the transfer owns its body. */
-struct web_reply web_transfer_wait(struct web_transfer *transfer);
+struct web_reply web_transfer_wait(struct web_client *client, struct web_transfer *transfer);
 /* Also cancels the request. */
 void web_transfer_close(struct web_transfer *transfer);
 
