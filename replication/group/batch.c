@@ -2,6 +2,7 @@
 #include "base/check.h"
 #include "base/circular.h"
 #include "replication/group/group_internal.h"
+#include "replication/group/quorum_proof.h"
 
 enum { WRITES_MIN = 16 };
 
@@ -56,9 +57,15 @@ static bool worth_it(const struct group *g)
     return g->write_count == 0 || g->batch_bytes >= GROUP_SEAL_BYTES;
 }
 
+void group_propose_time(struct group *g)
+{
+    g->wants_time = true;
+    group_wake(g);
+}
+
 static bool timer_due(const struct group *g)
 {
-    if (clock_deadline_ms(g) <= g->now_ms) return true;
+    if (g->wants_time || clock_deadline_ms(g) <= g->now_ms) return true;
     return g->params.machine.ops->deadline_ms(g->params.machine.self) <= g->machine_ms;
 }
 
@@ -74,6 +81,7 @@ uint64_t batch_deadline_ms(const struct group *g)
 {
     if (g->leading && g->now_ms < g->cut.paused_until_ms) return g->cut.paused_until_ms;
     if (!may_be_due(g)) return UINT64_MAX;
+    if (g->wants_time) return g->turn_ms;
     uint64_t at = g->params.machine.ops->deadline_ms(g->params.machine.self);
     if (at != UINT64_MAX) at = at > g->machine_ms ? g->turn_ms + (at - g->machine_ms) : g->turn_ms;
     uint64_t clock_at = clock_deadline_ms(g);
@@ -86,6 +94,7 @@ static void seal(struct group *g)
     g->batch[0] = clock_entry_header(g);
     g->batch_count = 0;
     g->batch_bytes = 0;
+    g->wants_time = false;
     if (batch_submit(g, g->batch, count)) g->seen_index = core_last_index(g->core);
 }
 

@@ -222,6 +222,7 @@ struct group {
     struct part batch[ENTRY_PART_COUNT_MAX];
     uint32_t batch_count;
     uint64_t batch_bytes;
+    bool wants_time;        /* See group_propose_time(). */
     struct part *submitted; /* NULL: nothing, or it is taken */
     uint32_t submitted_count;
     uint64_t in_flight_bytes; /* of entries not committed */

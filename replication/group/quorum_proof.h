@@ -19,6 +19,10 @@ struct quorum_proof {
  * entry, or is changing the members. A proof from another term begins again. */
 uint64_t group_prove_quorum(struct group *g, struct quorum_proof *proof, uint64_t now_ms);
 
+/* Lets a leader append an entry with the present time, unless another one comes. Its state machine then has a recent time only
+ * if the leader still has its majority. */
+void group_propose_time(struct group *g);
+
 /* Returns the members in `status` with one bit for each, or only the voters among them. */
 uint64_t group_status_nodes(const struct group_status *status, bool only_voters);
 

@@ -271,6 +271,25 @@ def test_returning_node() -> None:
         assert first_offset(follower) == last
 
 
+def test_leader_without_a_majority() -> None:
+    """A leader that may have been replaced for as long as a tombstone stays serves no value until it has a majority again"""
+    with kafka_cluster(3, settings={"raft.election_timeout_ms": 3000}) as cluster:
+        create_topic(cluster.kafka, "t", config={"cleanup.policy": "compact", "delete.retention.ms": "1000"})
+        produce(cluster.kafka, "t", [{"key": "key", "value": "old"}])
+        leader = kit.wait_for("a leader", lambda: cluster.leader("t-0"))
+        assert first_offset(leader) == 0
+        with Connection(leader.kafka) as client:
+            for follower in kit.others(cluster, leader):
+                follower.process.send(signal.SIGSTOP)
+            request = FetchRequest[4](-1, 100, 1, 1, 0, [("t", [(0, 0, 1)])])
+            try:
+                kit.wait_for("a fetch without records", lambda: not client.ask(request).topics[0][1][0][-1], 2)
+            finally:
+                for follower in kit.others(cluster, leader):
+                    follower.process.send(signal.SIGCONT)
+        assert first_offset(kit.wait_for("a leader", lambda: cluster.leader("t-0"))) == 0
+
+
 @pytest.mark.long
 @pytest.mark.heavy
 @pytest.mark.limit(1200)

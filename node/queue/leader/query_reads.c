@@ -246,9 +246,17 @@ static bool has_all_items(const struct query *q)
         item.offset = offset_gaps_skip(queue_machine_offset_gaps(q->base.host->queues, item.stream), item.offset);
         if (!run || run_is_retired(run) || run_written(run) <= item.offset) return false;
         if (visibility_of(q, item.stream).stable <= item.offset) return false;
-        if (read_may_be_outdated(&q->base, item.stream)) return false;
     }
     return true;
+}
+
+static bool may_be_outdated(const struct query *q)
+{
+    for (size_t i = 0; i < q->base.request->effects.count; i++) {
+        struct stream_query_item item = stream_mail_item(q->base.request, i);
+        if (queue_machine_run(q->base.host->queues, item.stream, item.offset) && read_may_be_outdated(&q->base, item.stream)) return true;
+    }
+    return false;
 }
 
 /* A follower says nothing about what it does not have, because it may be behind. */
@@ -256,6 +264,7 @@ static bool can_serve(const struct served_read *r)
 {
     const struct query *q = (const struct query *)r;
     const struct host *h = q->base.host;
+    if (q->head.kind == STREAM_QUERY_READ && may_be_outdated(q)) return false;
     if (h->leads && h->term >= q->base.request->query.min_term) return true;
     return q->head.kind == STREAM_QUERY_READ && !store_damaged_files(h->store) && has_all_items(q);
 }

@@ -5,6 +5,7 @@
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/replay.h"
 #include "replication/group/lost.h"
+#include "replication/group/quorum_proof.h"
 #include "replication/store/run.h"
 #include "router/policy.h"
 
@@ -15,7 +16,7 @@ enum {
     REMOTE_READS_AT_ONCE = 4,             /* of a group */
     READING_BYTES_MAX = 256 << 20,        /* of a shard, for one other node */
     SMALL_READ_BYTES = 256 << 10,
-    CURRENT_MS = 250,   /* A follower whose last entry is younger serves every stream. */
+    CURRENT_MS = 250,   /* A replica whose last entry is younger serves every stream. */
     OUTDATED_SHARE = 8, /* Otherwise it may use up this share of the time that a reader has to reach a tombstone. */
 };
 
@@ -104,13 +105,15 @@ bool read_may_be_outdated(const struct served_read *r, uint64_t stream)
     const struct host *h = r->host;
     const struct broker *b = h->broker;
     struct queue_settings settings;
-    if (h->is_elected) return false;
-    uint64_t wall_ms = b->io->clock_ms(b->io->self), applied_ms = queue_machine_applied_wall_ms(h->queues);
+    uint64_t waited_ms = b->now_ms + kinds[r->kind]->kept_ms - r->until_ms; /* An entry from after the request always suffices. */
+    uint64_t wall_ms = b->io->clock_ms(b->io->self) - waited_ms, applied_ms = queue_machine_applied_wall_ms(h->queues);
     if (wall_ms < applied_ms + CURRENT_MS) return false;
     const struct queue_record *record = topology_queue_by_id(b->params.topology, stream);
     if (!record || !record->is_log || !policy_queue_arguments(b->params.topology, record, &settings)) return false;
     int64_t age_ms = settings.compaction.tombstone_ms < 0 ? COMPACTION_TOMBSTONE_MS : settings.compaction.tombstone_ms;
-    return settings.compaction.mode && wall_ms - applied_ms > (uint64_t)age_ms / OUTDATED_SHARE;
+    if (!settings.compaction.mode || wall_ms - applied_ms <= (uint64_t)age_ms / OUTDATED_SHARE) return false;
+    if (h->is_elected) group_propose_time(h->group);
+    return true;
 }
 
 void read_failed(struct served_read *r)

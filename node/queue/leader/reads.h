@@ -39,8 +39,8 @@ void read_serve(struct served_read *r);
 void read_serve_all(struct list *reads);
 /* Tries again at the next write or tick. */
 void read_wait(struct served_read *r);
-/* Returns true if this replica is a follower that may still have values of a compacted stream whose tombstones the leader
- * has removed. A reader that got such a value would never learn of its deletion. */
+/* Returns true if this replica may still have values of a compacted stream whose tombstones others have removed. A reader that
+ * got such a value would never learn of its deletion. A leader may have been replaced, so it then proposes an entry to find out. */
 bool read_may_be_outdated(const struct served_read *r, uint64_t stream);
 /* The disk has failed the read. It goes to the leader if that is another replica, and waits otherwise. */
 void read_failed(struct served_read *r);
