@@ -21,7 +21,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct series *s;
     struct slice sections;
     if (!series_decode(slice_of(data, size), &s, NULL)) describe(s);
-    json_t *head = batch_decode(slice_of(data, size), &sections);
+    json_decref(batch_decode(slice_of(data, size), BATCH_CUTS, &sections));
+    json_t *head = batch_decode(slice_of(data, size), BATCH_WHOLE_HEAD, &sections);
     if (!head) return 0;
     CHECK(sections.size < size);
     s = series_create(1, 1);

@@ -46,11 +46,11 @@ void archive_prefetch(struct archive_store *store, struct archive_name first, ui
     if (store->prefetch) store->prefetch(store, first.text, count);
 }
 
-int archive_get_batch(struct archive_store *store, const char *name, struct buf *content, json_t **head,
-                      struct slice *sections, struct err *err)
+int archive_get_batch(struct archive_store *store, const char *name, enum batch_detail detail, struct buf *content,
+                      json_t **head, struct slice *sections, struct err *err)
 {
     int code = archive_get(store, name, content, err);
-    *head = code ? NULL : batch_decode(buf_slice(content), sections);
+    *head = code ? NULL : batch_decode(buf_slice(content), detail, sections);
     return code || *head ? code : (int)err_set(err, ERR_FORMAT, "the object %s is not a batch of entries", name);
 }
 
@@ -162,7 +162,7 @@ static int read_next_batch(struct archive_store *store, struct series *s, struct
 {
     json_t *head;
     struct slice sections;
-    int code = archive_get_batch(store, series_batch_name(s, s->batches).text, content, &head, &sections, err);
+    int code = archive_get_batch(store, series_batch_name(s, s->batches).text, BATCH_WHOLE_HEAD, content, &head, &sections, err);
     if (!code) series_add_batch(s, head, content->size);
     json_decref(head);
     return code;

@@ -26,8 +26,8 @@ int archive_get(struct archive_store *store, const char *name, struct buf *conte
 /* Announces `count` batches or pieces to a store that can read ahead. */
 void archive_prefetch(struct archive_store *store, struct archive_name first, uint64_t count);
 /* Reads a batch into `content`, and sets `head` to a new reference. */
-int archive_get_batch(struct archive_store *store, const char *name, struct buf *content, json_t **head,
-                      struct slice *sections, struct err *err);
+int archive_get_batch(struct archive_store *store, const char *name, enum batch_detail detail, struct buf *content,
+                      json_t **head, struct slice *sections, struct err *err);
 
 /* Reserves the prefix for the archive `id`. ERR_EXISTS: it belongs to another one. */
 int archive_claim(struct archive_store *store, uint64_t id, struct err *err);

@@ -356,7 +356,17 @@ void batch_finish(struct buf *batch, const json_t *head)
     buf_put_le64(batch, sections_size);
 }
 
-json_t *batch_decode(struct slice batch, struct slice *sections)
+/* The cuts consist of numbers, so they end before the next key. Parsing the rest would take a fifth of a replay. */
+static json_t *decode_leading_cuts(struct slice head)
+{
+    struct slice key = slice_str("{\"cuts\":");
+    if (head.size < key.size || memcmp(head.data, key.data, key.size) != 0) return NULL;
+    const uint8_t *cuts = head.data + key.size;
+    const uint8_t *end = memmem(cuts, head.size - key.size, ",\"", 2);
+    return end ? json_pack("{so}", "cuts", json_of(slice_of(cuts, (size_t)(end - cuts)), NULL)) : NULL;
+}
+
+json_t *batch_decode(struct slice batch, enum batch_detail detail, struct slice *sections)
 {
     uint64_t size;
     if (batch.size < sizeof size) return NULL;
@@ -364,7 +374,9 @@ json_t *batch_decode(struct slice batch, struct slice *sections)
     memcpy(&size, batch.data + batch.size, sizeof size);
     if (size > batch.size) return NULL;
     *sections = slice_of(batch.data, size);
-    return json_of(slice_of(batch.data + size, batch.size - size), NULL);
+    struct slice text = slice_of(batch.data + size, batch.size - size);
+    json_t *head = detail == BATCH_CUTS ? decode_leading_cuts(text) : NULL;
+    return head ? head : json_of(text, NULL);
 }
 
 void series_add_batch(struct series *s, const json_t *head, uint64_t size)

@@ -113,8 +113,10 @@ void archived_cut_put_lost(const struct archived_cut *cut, json_t *object);
 json_t *batch_head_create(void);
 /* Completes a batch that has its sections. */
 void batch_finish(struct buf *batch, const json_t *head);
+/* What the reader needs of a head. */
+enum batch_detail { BATCH_CUTS, BATCH_WHOLE_HEAD };
 /* Returns a new reference to the head and sets `sections`, or returns NULL if the batch is malformed. */
-json_t *batch_decode(struct slice batch, struct slice *sections);
+json_t *batch_decode(struct slice batch, enum batch_detail detail, struct slice *sections);
 /* Records that the next batch is stored. */
 void series_add_batch(struct series *s, const json_t *head, uint64_t size);
 

@@ -2,6 +2,7 @@
 
 #include <openssl/crypto.h>
 #include <stdlib.h>
+#include <zstd.h>
 
 #include "base/mem.h"
 #include "node/sites/archive/objects/download_cache.h"
@@ -14,6 +15,7 @@ struct sealed_store {
     struct archive_store base, *inner;
     char *key_file; /* NULL: no encryption */
     struct seal_keys keys;
+    ZSTD_DCtx *decompressor;
     struct download_cache *cache;
     uint64_t announced;  /* objects that are still to be read */
     bool has_used_cache; /* for the last of them, so the inner store has lost its place in the sequence */
@@ -46,7 +48,7 @@ static int download(struct sealed_store *s, const char *name, struct buf *object
     if (s->has_used_cache && s->inner->prefetch) s->inner->prefetch(s->inner, name, s->announced);
     buf_clear(object);
     int code = s->inner->get(s->inner, name, object, err);
-    if (!code) code = seal_decode(&s->keys, name, buf_slice(object), content, err);
+    if (!code) code = seal_decode_with(s->decompressor, &s->keys, name, buf_slice(object), content, err);
     if (!code) download_cache_write(s->cache, name, buf_slice(object));
     return code;
 }
@@ -56,8 +58,8 @@ static int sealed_get(struct archive_store *store, const char *name, struct buf 
     struct sealed_store *s = (struct sealed_store *)store;
     struct buf object = {0};
     if (check_name(name, err) || load_keys(s, err)) return ERR_INVALID;
-    bool is_cached =
-        download_cache_read(s->cache, name, &object) && !seal_decode(&s->keys, name, buf_slice(&object), content, err);
+    bool is_cached = download_cache_read(s->cache, name, &object) &&
+                     !seal_decode_with(s->decompressor, &s->keys, name, buf_slice(&object), content, err);
     int code = is_cached ? 0 : download(s, name, &object, content, err);
     s->has_used_cache = is_cached;
     s->announced -= s->announced > 0;
@@ -93,6 +95,7 @@ static void sealed_close(struct archive_store *store)
     if (s->inner) s->inner->close(s->inner);
     OPENSSL_cleanse(&s->keys, sizeof s->keys);
     mem_free(s->key_file);
+    ZSTD_freeDCtx(s->decompressor);
     download_cache_close(s->cache);
     mem_free(s);
 }
@@ -150,6 +153,7 @@ int objects_open(const json_t *destination, struct objects_options options, stru
     const char *folder = json_string_value(json_object_get(destination, "folder"));
     struct sealed_store *s = mem_zalloc(sizeof *s);
     s->base = (struct archive_store){sealed_put, sealed_get, sealed_list, sealed_remove, sealed_close, sealed_prefetch};
+    s->decompressor = ZSTD_createDCtx();
     s->key_file = key_file ? mem_strdup(key_file) : NULL;
     if (key_file && options.cache_folder) s->cache = download_cache_open(options.cache_folder, options.cache_bytes);
     if (folder) s->inner = objects_open_folder(folder);

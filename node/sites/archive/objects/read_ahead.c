@@ -12,7 +12,7 @@ enum {
     FIRST_WINDOW = 8,        /* It doubles with each round trip, so a short sequence wastes few requests. */
     REPLY_MAX_MIN = 1 << 19, /* the lowest limit of a transfer */
     REPLY_MAX_DECAY = 16,    /* After large objects, the limit shrinks by this fraction with each small one. */
-    SEND_EVERY = 32,         /* objects; sending visits every transfer */
+    SEND_EVERY = 64,         /* objects; sending visits every transfer */
     NUMBER_SIZE = 24,
 };
 

@@ -95,11 +95,14 @@ static const uint8_t *find_key(const struct seal_keys *keys, uint64_t id, const 
     return NULL;
 }
 
-static bool decompress(struct slice frame, struct buf *out)
+static bool decompress(ZSTD_DCtx *context, struct slice frame, struct buf *out)
 {
     unsigned long long size = ZSTD_getFrameContentSize(frame.data, frame.size);
     if (size > SEAL_CONTENT_MAX) return false;
-    if (ZSTD_decompress(buf_reserve(out, size + 1), size, frame.data, frame.size) != size) return false;
+    uint8_t *to = buf_reserve(out, size + 1);
+    size_t got = context ? ZSTD_decompressDCtx(context, to, size, frame.data, frame.size)
+                         : ZSTD_decompress(to, size, frame.data, frame.size);
+    if (got != size) return false;
     out->size += size;
     return true;
 }
@@ -110,6 +113,12 @@ static int damaged(const char *name, struct err *err)
 }
 
 int seal_decode(const struct seal_keys *keys, const char *name, struct slice object, struct buf *out, struct err *err)
+{
+    return seal_decode_with(NULL, keys, name, object, out, err);
+}
+
+int seal_decode_with(ZSTD_DCtx *context, const struct seal_keys *keys, const char *name, struct slice object,
+                     struct buf *out, struct err *err)
 {
     if (object.size < HEADER_SIZE + TAG_SIZE || object.size > SEAL_OBJECT_MAX) return damaged(name, err);
     struct reader r = reader_of(object);
@@ -125,8 +134,8 @@ int seal_decode(const struct seal_keys *keys, const char *name, struct slice obj
     struct buf copy = {0};
     size_t size = object.size - HEADER_SIZE - TAG_SIZE;
     buf_set(&copy, object);
-    bool is_intact =
-        run_cipher(key, name, copy.data, size, false) && decompress(slice_of(copy.data + HEADER_SIZE, size), out);
+    bool is_intact = run_cipher(key, name, copy.data, size, false) &&
+                     decompress(context, slice_of(copy.data + HEADER_SIZE, size), out);
     buf_close(&copy);
     return is_intact ? 0 : damaged(name, err);
 }

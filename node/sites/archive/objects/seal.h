@@ -30,4 +30,9 @@ int seal_encode(const struct seal_keys *keys, const char *name, struct slice con
  * damaged, or was written under another name. ERR_VERSION: a later release has written it. */
 int seal_decode(const struct seal_keys *keys, const char *name, struct slice object, struct buf *out, struct err *err);
 
+/* The same with a context of zstd, or NULL. Creating one takes longer than decoding a small object. */
+struct ZSTD_DCtx_s;
+int seal_decode_with(struct ZSTD_DCtx_s *context, const struct seal_keys *keys, const char *name, struct slice object,
+                     struct buf *out, struct err *err);
+
 #endif

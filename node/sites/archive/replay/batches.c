@@ -7,7 +7,7 @@ static int play_batch(struct player *p, const char *name, struct archived_cut li
     struct buf content = {0};
     struct slice sections;
     json_t *head;
-    int code = archive_get_batch(p->options->store, name, &content, &head, &sections, err);
+    int code = archive_get_batch(p->options->store, name, BATCH_CUTS, &content, &head, &sections, err);
     if (!code) code = player_stage(p, sections, err);
     const json_t *cuts = json_object_get(head, "cuts");
     for (size_t i = 0; !code && !*is_done && i < json_array_size(cuts); i++) {
