@@ -47,6 +47,7 @@ FAMILIES = {
     "messages.message_browse": "browse_messages search_messages",
     "messages.message_actions": "delete_messages replace_message return_messages",
     "messages.message_delayed": "cancel_delayed_message list_delayed_messages send_delayed_message",
+    "messages.schedules": "clear_schedule list_schedules send_schedule set_schedule",
     "messages.message_files": "download_message export_messages import_messages",
     "messages.message_trace": "trace",
     "messages.ledger": "message_totals",
@@ -128,7 +129,7 @@ DRY_RUN_ON_NODE = frozenset((
     "disable_vhost_deletion_protection enable_vhost_deletion_protection purge_queue remove_classic_queue_mirroring_from_policies "
     "set_cluster_name set_global_parameter set_operator_policy set_parameter set_permissions set_permissions_globally set_policy "
     "set_queue_arguments set_topic_permissions set_user_limits set_user_tags set_vhost_limits set_vhost_tags trace_off trace_on "
-    "update_vhost_metadata").split())
+    "clear_schedule set_schedule update_vhost_metadata").split())
 # These change nothing, and neither do the commands that begin with READ_ONLY_PREFIXES, so they run as usual with --dry-run.
 READ_ONLY = frozenset((
     "alarms authenticate_user cluster_status doctor environment explain federation_status listeners ping plan quorum_status "

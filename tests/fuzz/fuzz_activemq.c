@@ -2,6 +2,7 @@
 /* ActiveMQ's destination names, in the syntax of JMS and of STOMP. The input is also read as the headers of a message. */
 #include "base/split.h"
 #include "node/protocols/rules/activemq.h"
+#include "node/protocols/rules/activemq_schedule.h"
 #include "node/protocols/stomp/destination.h"
 
 static void read_name(struct activemq_name name)
@@ -51,22 +52,13 @@ static void read_options(struct slice text)
     CHECK(activemq_read_option_header(name, text, &options, &refusal) != RULE_WAIT);
 }
 
-static struct topology *topology_of(void *self)
-{
-    return self;
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct slice text = slice_of(data, size);
-    static struct topology *topology;
-    if (!topology) topology = topology_create(1);
-    struct backend backend = {.self = topology, .topology = topology_of};
-    struct principal principal = {.backend = &backend};
     if (size <= TOPOLOGY_NAME_MAX) read_name((struct activemq_name){text, size % 2});
     read_stomp(text);
     read_options(text);
-    uint64_t delay_ms;
-    if (activemq_read_delay(&principal, text, &delay_ms, &(struct refusal){0}) == RULE_DONE) CHECK(delay_ms <= AMQP_DELAY_MS_MAX);
+    struct activemq_schedule schedule;
+    if (activemq_read_schedule(text, 1, &schedule, &(struct refusal){0}) == RULE_DONE) CHECK(schedule.delay_ms <= AMQP_DELAY_MS_MAX);
     return 0;
 }

@@ -19,7 +19,7 @@ add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swa
     swarm/inspector.c swarm/model_trace.c swarm/model_dispatch.c swarm/model_rate.c swarm/stomp_gateway.c swarm/amqp10_gateway.c
     swarm/model_fair.c swarm/amqp10_message.c swarm/temporary.c mqtt/device.c mqtt/fleet.c mqtt/leftovers.c mqtt/model_deliveries.c
     mqtt/model_order.c mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c
-    swarm/cancellations.c swarm/jms.c swarm/retry_loop.c swarm/socket.c swarm/transfers.c swarm/wide.c
+    swarm/cancellations.c swarm/schedules.c swarm/jms.c swarm/retry_loop.c swarm/socket.c swarm/transfers.c swarm/wide.c
     kafka/auditor.c kafka/client.c kafka/member.c kafka/model_groups.c kafka/model_log.c kafka/producer.c
     kafka/amqp_publisher.c kafka/model_compaction.c kafka/reads.c kafka/records.c kafka/topic.c kafka/workload.c
     kafka/amqp_reader.c kafka/amqp_socket.c kafka/late_requests.c kafka/model_transactions.c kafka/transaction_auditor.c

@@ -188,7 +188,7 @@ OTHER_COMMANDS = """
     forget_cluster_node grow grow_to_count haproxy-config import_definitions import_messages is_enabled join_cluster leave_cluster
     log_tail_stream maybe_stuck migrate move_messages move_queue observer pause_queue post_upgrade purge_queue rebalance
     reclaim_quorum_memory reconcile_vhosts recover remote_shell remove_classic_queue_mirroring_from_policies rename_cluster_node
-    cancel_delayed_message list_delayed_messages send_delayed_message
+    cancel_delayed_message list_delayed_messages send_delayed_message clear_schedule list_schedules send_schedule set_schedule
     replace_message replay_messages reset reset_kafka_offsets reset_node_auth_attempt_metrics reset_offset reset_stats_db resolve_hostname
     restart_federation_link restart_shovel restart_stream restart_vhost restore resume_listeners resume_queue return_messages revive
     revive_zone rolling rotate_logs runtime_thread_stats schema_info scrub set set_aside set_cluster_name set_disk_free_limit

@@ -153,7 +153,6 @@ def test_jms_conventions() -> None:
         Api(node).ensure("/topic-permissions/%2F/limited", {"exchange": "amq.topic", "write": "open", "read": "open"})
         run_proton(node, "unsupported", "virtual_topics", "wildcards", "composites", "literal_names", "scheduler", "permissions",
                    "literal_topics", "scheduled_expiry", "exclusive_consumers")
-        assert 'what="AMQ_SCHEDULED_CRON"' in kit.read_log(node)
         Api(node).ensure("/queues/%2F/Consumer.E.VirtualTopic.early", {"durable": True})
         assert Api(node, "limited", "guest")("PUT", "/queues/%2F/Consumer.F-open.VirtualTopic.early", {"durable": True}).status == 201
         Api(node).ensure("/policies/%2F/parts",
@@ -218,12 +217,11 @@ def test_stomp_conventions() -> None:
         for name in "one,two", "one.>", "new":
             publisher.send("SUBSCRIBE", {"id": name, "destination": f"/queue/{name}"})
         assert collect(publisher, 3) == {"one,two": [b"literal"], "one.>": [b"literal"], "new": [b"committed"]}
-        publisher.call("SEND", {"destination": "/queue/one", "AMQ_SCHEDULED_CRON": "0 * * * *"}, b"once")
-        assert collect(consumer, 1) == {"one": [b"once"]}
+        publisher.call("SEND", {"destination": "/queue/one", "AMQ_SCHEDULED_CRON": "0 0 1 1 *"}, b"next year")
+        publisher.call("SEND", {"destination": "/queue/one", "AMQ_SCHEDULED_PERIOD": 20, "AMQ_SCHEDULED_REPEAT": 2}, b"thrice")
+        assert collect(consumer, 3) == {"one": [b"thrice"] * 3}
         publisher.send("SUBSCRIBE", {"id": "queues", "destination": "/queue/one,/queue/two"})
         assert b"only one queue" in publisher.next().body
-        ignored = re.findall(r'feature_ignored peer="[^"]+" user=guest vhost=/ what="([^"]+)"', kit.read_log(cluster.nodes[0]))
-        assert ignored == ["AMQ_SCHEDULED_CRON"]
 
 
 def refusal(client: Any, command: str, headers: dict[str, Any]) -> bytes:

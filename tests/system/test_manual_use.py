@@ -17,7 +17,8 @@ def test_features() -> None:
     """Each feature's page, on one cluster"""
     pages = ["docs/use/queues.md", "docs/use/retention.md", "docs/use/dead-letters.md", "docs/use/delayed-messages.md",
              "docs/use/message-groups.md", "docs/use/deduplication.md", "docs/use/half-messages.md", "docs/use/streams.md",
-             "docs/use/stream-protocol.md", "docs/use/replay.md", "docs/use/delivery-control.md", "docs/use/parked-messages.md"]
+             "docs/use/stream-protocol.md", "docs/use/replay.md", "docs/use/delivery-control.md", "docs/use/parked-messages.md",
+             "docs/use/schedules.md"]
     output = run_pages({page: {} for page in pages}, {pages[0]: start_cluster()})
     check_output(output, ["orders\tdeliveries\t0", "tasks\ttasks-retention", "order 2 is paid in time", "order 1 is cancelled",
                           "first: ann 1", "second: bob 1",

@@ -48,7 +48,8 @@ def list_delayed_messages(call: Call) -> Rows:
     if "within" in call.options:
         request["due_before_ms"] = int(1000 * (time.time() + call.option("within")))
     search, limit = Search(call, None), call.option("limit", LIMIT)
-    found = ((message["due_at_ms"], number, message) for number, message in enumerate(search.messages(request, 0)))
+    found = ((message["due_at_ms"], number, message) for number, message in enumerate(search.messages(request, 0))
+             if message["due_at_ms"] is not None)   # A schedule that has ended is never due.
     first = heapq.nsmallest(limit + 1, found) if limit else sorted(found)
     search.was_limited = 0 < limit < len(first)
     search.warn_if_incomplete()

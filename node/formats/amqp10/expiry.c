@@ -87,14 +87,15 @@ void amqp10_expiry_put_later(struct buf *out, struct slice section, uint64_t del
 {
     struct slice rest = section;
     struct fields fields;
-    if (!take_fields(&rest, &fields) || fields.expiry_ms > INT64_MAX - (int64_t)delay_ms) {
+    if (!take_fields(&rest, &fields) || (delay_ms != UINT64_MAX && fields.expiry_ms > INT64_MAX - (int64_t)delay_ms)) {
         buf_put_slice(out, section);
         return;
     }
     amqp10_put_descriptor(out, AMQP10_PROPERTIES);
     size_t at = amqp10_open_list(out);
     buf_put_slice(out, fields.before);
-    amqp10_put_timestamp(out, fields.expiry_ms + (int64_t)delay_ms);
+    if (delay_ms == UINT64_MAX) amqp10_put_null(out);
+    else amqp10_put_timestamp(out, fields.expiry_ms + (int64_t)delay_ms);
     buf_put_slice(out, fields.after);
     amqp10_close(out, at, fields.count);
 }

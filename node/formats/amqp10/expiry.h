@@ -12,7 +12,8 @@
  * has no expiry time, or has a footer, which may hold a signature. */
 bool amqp10_expiry_clear(struct amqp10_content *content, struct buf *space);
 
-/* Appends the properties `section` of a message, with its expiry time, if it has one, so much later. */
+/* Appends the properties `section` of a message, with its expiry time, if it has one, so much later. With UINT64_MAX, it
+ * has none any more. */
 void amqp10_expiry_put_later(struct buf *out, struct slice section, uint64_t delay_ms);
 
 #endif

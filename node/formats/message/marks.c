@@ -117,6 +117,7 @@ bool amqp_marks_find(struct slice headers, struct amqp_marks *m)
     m->key_ttl_ms = m->sequence = m->delay_ms = 0;
     m->no_store = m->half = m->schedule = false;
     m->schedule_action = 0;
+    m->recurrence = (struct slice){0};
     while (amqp_table_next(&r, &key, &v)) {
         if (key.size < 7 || key.data[0] != 'x' || key.data[1] != '-') continue;
         if (slice_is(key, "x-deduplication-header")) take(&m->key, &v);

@@ -37,6 +37,7 @@ struct amqp_marks {
     uint8_t schedule_action; /* enum schedule_action; 0: none, and the next two are not valid */
     struct amqp_mark schedule_key;
     uint64_t schedule_serial;
+    struct slice recurrence; /* the encoded rule of a recurring message, borrowed; otherwise empty */
 };
 
 /* `headers`: a table without its length, validated. False: nothing of all this is in it. */

@@ -5,9 +5,11 @@
 #include "base/split.h"
 #include "config/config.h"
 #include "node/formats/json/json_amqp.h"
+#include "node/formats/json/schedule_definition.h"
 #include "node/formats/message/table.h"
 #include "node/http/request/secrets.h"
 #include "node/http/state/caller.h"
+#include "node/http/state/message_operations.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
 #include "node/protocols/amqp10/session/address.h"
@@ -130,8 +132,17 @@ static bool check_upstream(struct request *r, struct slice vhost, const json_t *
     return check_end(r, &source, why);
 }
 
+/* An invalid definition is refused later, with the reason. */
+static bool check_schedule(struct request *r, struct slice vhost, const json_t *value, struct refusal *why)
+{
+    struct slice exchange = json_text(value, "exchange"), key = json_text(value, "routing-key");
+    if (!exchange.size || slice_is(exchange, "amq.default")) exchange = slice_str("");
+    return exchange.size > UINT8_MAX || key.size > UINT8_MAX || operation_check_publish(r, vhost, exchange, key, why);
+}
+
 bool delegation_check_link(struct request *r, struct item_name name, const json_t *value, struct refusal *why)
 {
+    if (!r->trusted && slice_is(name.name, SCHEDULE_COMPONENT)) return check_schedule(r, name.vhost, value, why);
     if (r->trusted || !link_is_component(name.name)) return true;
     if (slice_is(name.name, "shovel")) return check_shovel(r, value, why);
     if (!delegation_check_federation(r, name.name, why)) return false;

@@ -2,6 +2,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "node/formats/json/schedule_definition.h"
 #include "node/http/api/parameters.h"
 #include "base/split.h"
 #include "node/formats/json/json_amqp.h"
@@ -130,6 +131,7 @@ json_t *parameter_value(struct slice component, const json_t *value)
 {
     bool is_link = slice_is(component, "shovel") || slice_is(component, "federation-upstream");
     if (!value) return json_null();
+    if (slice_is(component, SCHEDULE_COMPONENT)) return json_with_whole_numbers(value);
     if (!is_link) return json_incref((json_t *)value);
     json_t *whole = json_with_whole_numbers(value), *delay = json_object_get(whole, "reconnect-delay");
     double seconds = json_real_value(delay); /* half a second, say: links wait whole ones */
@@ -166,7 +168,7 @@ void api_parameter_get(struct request *r, struct answer *a)
 /* What nobody reads is a misspelling. Definitions may bring others: files of other brokers come in as they are. */
 static bool component_answer(struct slice component, struct answer *a)
 {
-    if (link_is_component(component)) return true;
+    if (link_is_component(component) || slice_is(component, SCHEDULE_COMPONENT)) return true;
     answer_bad(a, "component %.*s not found", (int)component.size, (const char *)component.data);
     return false;
 }

@@ -2,9 +2,11 @@
  *
  * The message is read first. That proves that its ID still means the same content, and shows the exchange and the routing key for
  * which the user needs the write permission. */
+#include "node/formats/json/schedule_definition.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
+#include "node/http/state/items.h"
 #include "node/http/state/message_operations.h"
 #include "node/http/state/operations.h"
 
@@ -36,6 +38,18 @@ static void act(struct request *r, const json_t *message, bool deletes, uint64_t
     buf_close(&key_bytes);
 }
 
+/* The leader would store the message of a schedule again, so its definition has to go. */
+static void delete_definition(struct request *r, struct slice name, struct answer *a)
+{
+    struct refusal why;
+    if (!caller_has(r, TAG_POLICYMAKER) && !caller_has(r, TAG_ADMINISTRATOR))
+        answer_error(a, 401, "not_authorised", "deleting a schedule requires the policymaker tag");
+    else if (item_clear_quietly(r, (struct item_name){REGISTRY_PARAMETER, r->captures[0], slice_str(SCHEDULE_COMPONENT), name}, &why))
+        answer_result(a, "done");
+    else if (why.code == 404) answer_result(a, "gone");
+    else answer_refusal(a, &why);
+}
+
 void api_delayed_act(struct request *r, struct answer *a)
 {
     bool deletes = slice_is(body_text(r, "action", ""), "delete");
@@ -52,7 +66,9 @@ void api_delayed_act(struct request *r, struct answer *a)
     json_t *task = json_pack("{s:s}", "work", "search"), *reply = walk_sources(r, &sources, task, 1, "messages", NULL, a);
     const json_t *message = json_array_get(json_object_get(reply, "messages"), 0);
     const json_t *gap = json_array_get(json_object_get(reply, "skipped"), 0);
-    if (message) act(r, message, deletes, place.position, a);
+    struct slice schedule = text_at(json_object_get(message, "schedule"), "name");
+    if (deletes && schedule.size) delete_definition(r, schedule, a);
+    else if (message) act(r, message, deletes, place.position, a);
     else if (slice_is(text_at(gap, "reason"), "not_permitted")) answer_result(a, "not_permitted");
     else if (reply) answer_result(a, gap || !json_is_null(json_object_get(reply, "next")) ? "unavailable" : "gone");
     json_decref(reply);

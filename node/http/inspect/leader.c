@@ -203,7 +203,8 @@ bool scan_open(struct scan *s, struct http *h, const json_t *task)
     s->request = (struct batch_request){
         .group = (uint32_t)json_get_u64(source, "group"),
         .source = {(uint8_t)json_get_u64(source, "kind"), json_get_u64(source, "id"), text_at(task, "vhost"), s->name,
-                   source_name(source, "routing_key", &s->key_bytes), json_get_u64(source, "vhost_id")},
+                   source_name(source, "routing_key", &s->key_bytes), json_get_u64(source, "vhost_id"),
+                   json_is_true(json_object_get(json_object_get(task, "request"), "recurring"))},
         .from = from,
         .is_single = end == from + 1};
     shard_call_any(s->shard, start_batch, s);

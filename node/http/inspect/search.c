@@ -24,6 +24,7 @@ static const struct request_key {
                     {"states", JSON_ARRAY},
                     {"exact", JSON_TRUE},
                     {"export", JSON_TRUE},
+                    {"recurring", JSON_TRUE},
                     {"count", JSON_INTEGER, 1, INSPECT_RESULTS_MAX},
                     {"offset", JSON_INTEGER, 0, INT64_MAX},
                     {"due_before_ms", JSON_INTEGER, 1, INT64_MAX},
@@ -75,14 +76,19 @@ bool search_check_filter(const struct request *r, json_t *object, struct answer 
     return json_is_object(object) && check_keys(r, FILTER_KEYS, object, a);
 }
 
+static bool wants_only_delayed(const json_t *request)
+{
+    return json_object_get(request, "due_before_ms") || json_is_true(json_object_get(request, "recurring"));
+}
+
 static bool check_request(const struct request *r, struct answer *a)
 {
     struct slice encoding = body_text(r, "encoding", "auto");
     if (!check_keys(r, sizeof request_keys / sizeof *request_keys, r->body, a)) return false;
     if (!slice_is(encoding, "auto") && !slice_is(encoding, "base64"))
         answer_bad(a, "'encoding' must be auto or base64");
-    else if (json_object_get(r->body, "due_before_ms") && cluster_level(r->http) < LEVEL_OF_VERSION_1_3)
-        answer_bad(a, "'due_before_ms' needs version 1.3; upgrade all nodes first");
+    else if (wants_only_delayed(r->body) && cluster_level(r->http) < LEVEL_OF_VERSION_1_3)
+        answer_bad(a, "'due_before_ms' or 'recurring' needs version 1.3; upgrade all nodes first");
     else if (!message_states_of(json_object_get(r->body, "states")))
         answer_bad(a, "'states' must list some of ready, unacked, retry, stream, forwarding, arriving, delayed, half, "
                       "replay, unrouted, history, retained and will");
@@ -95,7 +101,7 @@ static unsigned wanted_states(const json_t *request)
 {
     const json_t *names = json_object_get(request, "states");
     unsigned states = message_states_of(names);
-    if (json_object_get(request, "due_before_ms")) return states & 1U << MESSAGE_DELAYED;
+    if (wants_only_delayed(request)) return states & 1U << MESSAGE_DELAYED;
     return names || json_object_get(request, "id") ? states : states & ~(1U << MESSAGE_REPLAY);
 }
 

@@ -2,6 +2,7 @@
 #include "base/hash.h"
 #include "base/utf8.h"
 #include "node/formats/json/json_properties.h"
+#include "node/formats/json/schedule_definition.h"
 #include "node/formats/message/properties.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/protocols/rules/publish_internal.h"
@@ -114,6 +115,15 @@ static void find_details(struct shard *shard, void *arg)
     if (m) queue_machine_browse_details(m, s->scan.request.source.queue, &s->incomplete, put_details);
 }
 
+static void put_schedule(json_t *o, const struct browsed_message *m)
+{
+    struct recurrence rule;
+    if (!recurrence_decode(m->name, &rule)) return;
+    json_put(o, "schedule", schedule_rule_json(&rule));
+    json_set_u64(json_object_get(o, "schedule"), "published", m->delivery_count);
+    if (!m->wall_ms) json_put(o, "due_at_ms", json_null());
+}
+
 static void put_state(struct search *s, json_t *o, const struct browsed_message *m)
 {
     json_put(o, "state", json_string(message_state_name(m->state)));
@@ -126,6 +136,7 @@ static void put_state(struct search *s, json_t *o, const struct browsed_message 
     if (message_state_has_offset(m->state)) json_set_u64(o, "offset", m->position);
     if (message_state_has_offset(m->state)) json_set_u64(o, "timestamp_ms", m->wall_ms);
     if (m->state == MESSAGE_DELAYED) json_set_u64(o, "due_at_ms", m->wall_ms);
+    if (m->state == MESSAGE_DELAYED) put_schedule(o, m);
     if (m->state == MESSAGE_HALF || (m->state >= MESSAGE_KEPT && m->name.size)) export_put_user(o, m->name);
 }
 
@@ -193,6 +204,13 @@ static void add_match(struct search *s, const struct browsed_message *m, const s
 
 /* --- scanning --- */
 
+/* An export of the definitions has the message of a schedule already. */
+static bool is_left_to_definition(const struct search *s, const struct browsed_message *m)
+{
+    struct recurrence rule;
+    return json_is_true(json_object_get(s->request, "export")) && recurrence_decode(m->name, &rule) && rule.name.size;
+}
+
 /* Returns false if the scan must stop. */
 static bool search_batch(struct search *s)
 {
@@ -202,7 +220,8 @@ static bool search_batch(struct search *s)
         if (m.position >= s->scan.end) return false;
         s->scan.scanned++;
         if (!(s->states >> m.state & 1) || !message_filter_matches(&s->filter, &content)) continue;
-        if (s->due_before_ms && m.wall_ms >= s->due_before_ms) continue;
+        if (s->due_before_ms && (!m.wall_ms || m.wall_ms >= s->due_before_ms)) continue;
+        if (m.state == MESSAGE_DELAYED && is_left_to_definition(s, &m)) continue;
         bool needs_route = source_is_exchange(m.state) && s->routed_to;
         if (!needs_route || is_bound_for_queue(s, &content)) add_match(s, &m, &content);
         if (json_array_size(s->found) >= s->count_max || s->bytes >= INSPECT_RESULT_BYTES) return false;

@@ -8,10 +8,15 @@ import {traceView} from "./trace.js";
 import {defaultVhost} from "./vhost.js";
 
 const PROPERTY_KEYS = ["message_id", "correlation_id", "routing_key"];
-const DELAYED_CRITERIA = [["schedule_key", "Delayed, with the key"], ["due", "Delayed, due within (minutes)"]];
+const DELAYED_CRITERIA = [
+    ["schedule_key", "Delayed, with the key"],
+    ["due", "Delayed, due within (minutes)"],
+    ["schedules", "Schedules (routing key optional)"],
+];
 
 function readRequest({by, value}) {
     if (by === "schedule_key") return {states: ["delayed"], headers: {"x-schedule-key": value.trim()}};
+    if (by === "schedules") return {recurring: true, ...(value.trim() && {routing_key: value.trim()})};
     if (by !== "due") return readCriterion({by, value});
     if (!/^\d{1,7}$/.test(value.trim())) throw new Error("Enter a whole number of minutes, for example 60.");
     return {due_before_ms: Date.now() + Number(value) * 60_000};
@@ -27,10 +32,13 @@ export async function find(parts, {may}) {
     const title = h("h1", {}, "Find a message");
     const vhosts = (await vhostNames()).filter(vhost => may.onSomeName("read", vhost));
     if (!may.useQueues || !vhosts.length) return [title, unavailable(may.queueRefusal ?? "you have no read permission in any virtual host")];
+    const value = h("input", {name: "value", required: true, pattern: ".*\\S.*"});
+    const by = choice("by", [["key", "Trace key"], ...CRITERIA, ...DELAYED_CRITERIA]);
+    by.addEventListener("change", () => (value.required = by.value !== "schedules"));
     const fields = [
         field("Virtual host", choice("vhost", vhosts.map(name => [name, name]), defaultVhost())),
-        field("Search by", choice("by", [["key", "Trace key"], ...CRITERIA, ...DELAYED_CRITERIA])),
-        field("Value", h("input", {name: "value", required: true, pattern: ".*\\S.*"})),
+        field("Search by", by),
+        field("Value", value),
     ];
     const show = values => {
         const scope = {vhost: values.vhost, route: path("messages", values.vhost, "search"), may};

@@ -58,11 +58,17 @@ function deathTag(message) {
     return typeof reason === "string" && typeof queue === "string" && h("span", {className: "tag death"}, `${reason} in ${queue}`);
 }
 
+function ruleText(schedule) {
+    return schedule.cron ? `${schedule.cron} ${schedule["time-zone"] ?? "UTC"}` : `every ${schedule["interval-ms"] / 1000} s`;
+}
+
 function foundMessage(message, scope, offers) {
     const state = h("span", {className: "tag"}, message.state === "stream" ? `offset ${plain(message.offset)}` : message.state);
     const preview = message.payload_encoding === "base64" ? bytes(message.payload_bytes) : message.payload.slice(0, PREVIEW_CHARACTERS);
     const labels = [message.queue ?? message.to_exchange, message.holder && `held by ${message.holder.user ?? "a client"}`, message.properties?.message_id];
-    if (message.state === "delayed") labels.push(message.properties?.headers?.["x-schedule-key"], `due ${new Date(message.due_at_ms).toLocaleString()}`);
+    if (message.schedule) labels.push(message.schedule.name, ruleText(message.schedule));
+    const due = message.due_at_ms ? `due ${new Date(message.due_at_ms).toLocaleString()}` : "ended";
+    if (message.state === "delayed") labels.push(message.properties?.headers?.["x-schedule-key"], due);
     const summary = h("summary", {}, state, deathTag(message), " ", labels.filter(Boolean).join(" · "), " ", h("span", {className: "quiet"}, preview));
     const element = h("details", {className: "found"}, summary);
     const fill = () => element.append(actions(message, scope, offers, state), messageView(message, stateFacts(message, scope.vhost)));
@@ -81,6 +87,7 @@ function stateFacts(message, vhost) {
         "Published by": message.user,
         "Delivery count": message.delivery_count,
         "Due at": message.due_at_ms > 0 && when(message.due_at_ms),
+        "Occurrences so far": message.schedule?.published,
         "Stored at": message.timestamp_ms > 0 && when(message.timestamp_ms),
     };
 }
@@ -119,24 +126,28 @@ function actions(message, scope, offers, state) {
         ask(`Delete this message permanently from queue ${message.queue}`, scope.vhost, "It will not be dead-lettered. A copy that is kept for replay remains.");
         return act("delete");
     }
+    const [noun, fullNoun] = message.schedule ? ["schedule", "schedule"] : ["message", "delayed message"];
+    const sendQuestion = message.schedule ? "Send one more occurrence now" : "Send this delayed message now";
     async function actOnDelayed(action, question, outcome) {
         ask(question, scope.vhost);
         const {result} = await call("POST", path("messages", scope.vhost, "delayed"), {action, id: message.id});
         if (result !== "done") return say("bad", result === "gone" ? "This message is no longer waiting." : "This message cannot be read.");
-        tools.remove();
-        state.textContent = outcome;
+        if (action === "delete" || !message.schedule) {
+            tools.remove();
+            state.textContent = outcome;
+        }
         say("good", `Message ${outcome}.`);
         scope.onChange?.();
     }
     put(
         tools,
-        offers.delayed && button("Send now", () => actOnDelayed("send", "Send this delayed message now", "sent")),
+        offers.delayed && button("Send now", () => actOnDelayed("send", sendQuestion, "sent")),
         offers.sendBack && button(`Send back to ${origin}`, sendBack),
         offers.move && button("Move", move),
         button("Download body", () => download(message, scope, status)),
         (offers.replace || offers.sendBack) && button("Replace body", () => put(editor, replaceForm(message, scope, offers, act))),
         offers.remove && button("Delete message", remove, true),
-        offers.delayed && button("Delete message", () => actOnDelayed("delete", "Delete this delayed message permanently", "deleted"), true),
+        offers.delayed && button(`Delete ${noun}`, () => actOnDelayed("delete", `Delete this ${fullNoun} permanently`, "deleted"), true),
     );
     return h("div", {}, tools, editor, status);
 }

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/reader.h"
 #include "node/formats/json/json_amqp.h"
+#include "node/formats/json/schedule_definition.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
@@ -163,17 +164,52 @@ static const char *link_key_of_1_3(const json_t *value)
     return NULL;
 }
 
+static bool is_schedule(struct item_name n)
+{
+    return n.kind == REGISTRY_PARAMETER && slice_is(n.name, SCHEDULE_COMPONENT);
+}
+
 /* Any node can be chosen to run a link, and an older one would reject the definition and leave the link down. It would take a
  * combining policy for an ordinary one. */
 static bool check_level(struct http *h, struct item_name n, const json_t *value, struct refusal *why)
 {
     const char *key = n.kind == REGISTRY_PARAMETER && link_is_component(n.name) ? link_key_of_1_3(value) : NULL;
     if (n.kind == REGISTRY_POLICY && json_object_get(value, POLICY_COMBINE_KEY)) key = POLICY_COMBINE_KEY;
+    if (is_schedule(n)) key = SCHEDULE_COMPONENT;
     if (!key || cluster_level(h) >= LEVEL_OF_VERSION_1_3) return true;
     *why = (struct refusal){.code = 400};
     snprintf(why->text, sizeof why->text, "the key '%s' requires feature level %d; start and upgrade all nodes first", key,
              LEVEL_OF_VERSION_1_3);
     return false;
+}
+
+struct schedule_count {
+    struct item_name name;
+    size_t others;
+};
+
+static void count_schedules(struct shard *s, void *arg)
+{
+    struct schedule_count *c = arg;
+    const struct topology *t = broker_topology(shard_broker(s));
+    const struct registry_item *item;
+    if (registry_find(t, c->name.kind, c->name.vhost, c->name.name, c->name.detail)) return;
+    for (uint64_t cursor = registry_seek(t, REGISTRY_PARAMETER, c->name.vhost, c->name.name);
+         (item = registry_next(t, REGISTRY_PARAMETER, &cursor)) && slice_equal(item->vhost, c->name.vhost);)
+        c->others += slice_equal(item->name, c->name.name);
+}
+
+static bool check_schedule(struct http *h, struct item_name n, const json_t *value, struct refusal *why)
+{
+    struct schedule_definition d;
+    struct schedule_count count = {n};
+    struct err err;
+    bool is_valid = schedule_definition_read(&d, value, &err) && recurrence_next(&d.rule, 0, &(uint64_t){0}, &err);
+    schedule_definition_close(&d);
+    shard_call_any(node_shard(h->params.node, 0), count_schedules, &count);
+    if (!is_valid) rule_refuse(why, 400, "Validation failed\n\n%s\n", err.text);
+    else if (count.others >= SCHEDULES_PER_VHOST_MAX) rule_refuse(why, 400, "a vhost can have %d schedules", SCHEDULES_PER_VHOST_MAX);
+    return is_valid && count.others < SCHEDULES_PER_VHOST_MAX;
 }
 
 /* Shovels and upstreams are the layer above's: it knows what a sound one is. */
@@ -200,7 +236,8 @@ bool item_command(struct http *h, struct item_name n, json_t *value, struct buf 
     struct err err;
     char *text = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
     bool json = text && registry_canonical(slice_str(text), canonical, &err);
-    bool ok = json && check_parameter(h, n, buf_slice(canonical), why) && check_level(h, n, value, why);
+    bool ok = json && check_parameter(h, n, buf_slice(canonical), why) && check_level(h, n, value, why) &&
+              (!is_schedule(n) || check_schedule(h, n, value, why));
     *c = registry_set_command(n.kind, n.vhost, n.name, n.detail, buf_slice(canonical));
     if (!json) {
         *why = (struct refusal){.code = 400};

@@ -90,6 +90,23 @@ bool operation_publish(struct api_session *s, const struct content *message, enu
     return true;
 }
 
+static enum rule_result check_publish(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    const struct content *target = arg;
+    struct principal *p = &c->principal;
+    if (!target->exchange.size || topology_exchange(access_topology(p), access_vhost(p), target->exchange))
+        return publish_check_target(p, target->exchange, &target->routing_key, NULL, refusal);
+    enum rule_result result = access_check(p, AUTH_WRITE, RESOURCE_EXCHANGE, target->exchange, refusal);
+    return result == RULE_DONE ? access_check_topic_by_name(p, AUTH_WRITE, target->exchange, target->routing_key, refusal) : result;
+}
+
+bool operation_check_publish(struct request *r, struct slice vhost, struct slice exchange, struct slice routing_key,
+                             struct refusal *refusal)
+{
+    static const struct api_operation operation = {.start = check_publish};
+    return api_session_once(r, vhost, &operation, &(struct content){exchange, routing_key}, refusal);
+}
+
 /* --- Fetching. The shard only copies messages; the request's thread passes them on. --- */
 
 struct fetching {

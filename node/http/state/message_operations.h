@@ -23,6 +23,10 @@ bool operation_publish(struct api_session *s, const struct content *message, enu
 bool operation_act_on_delayed(struct api_session *s, struct slice exchange, struct slice routing_key, enum schedule_action action,
                               uint64_t serial, bool *is_done, struct refusal *refusal);
 
+/* Checks that the caller may publish to an exchange with a routing key, even if that exchange is declared later. */
+bool operation_check_publish(struct request *r, struct slice vhost, struct slice exchange, struct slice routing_key,
+                             struct refusal *refusal);
+
 struct fetched_message {
     struct content content;
     bool redelivered;

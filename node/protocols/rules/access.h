@@ -66,7 +66,6 @@ struct principal {
     /* The connection goes on only if it replaces one of the same user and vhost, so their limits refuse it only at 0. */
     bool is_replacement;
     bool traced;              /* Tracing is on in the vhost. */
-    uint8_t reported_ignored; /* See ignored.h. */
 
     bool is_admitted;               /* The request in hand has passed the memory budget already. */
     struct object_account *account; /* See object_budget.h. It may be NULL. */

@@ -2,7 +2,6 @@
 
 #include "base/split.h"
 #include "node/formats/message/table.h"
-#include "node/protocols/rules/ignored.h"
 #include "router/jms.h"
 #include "router/members.h"
 
@@ -187,42 +186,5 @@ enum rule_result activemq_plan_virtual(struct principal *p, struct slice exchang
         result = declare_binding(p, &binding, false, plan, refusal);
     if (!rule_is_denied(result, refusal) || refusal->code != REFUSED_ACCESS) return result;
     plan->action = DECLARE_NOTHING;
-    return RULE_DONE;
-}
-
-/* --- The scheduler --- */
-
-static bool asks_for_something(struct slice headers, const char *name)
-{
-    struct amqp_value v;
-    int64_t number;
-    if (!amqp_table_find(headers, name, &v) || v.type == 'V') return false;
-    if (v.type == 'S' && !split_trim(v.bytes).size) return false;
-    return !amqp_mark_number(&v, &number) || number != 0;
-}
-
-void activemq_ignore_schedule(struct principal *p, const char *name)
-{
-    ignored_report(p, IGNORED_SCHEDULE, slice_str(name), "only a delay is supported, so the message is delivered once");
-}
-
-enum rule_result activemq_read_delay(struct principal *p, struct slice headers, uint64_t *delay_ms,
-                                     struct refusal *refusal)
-{
-    static const char *const unsupported[] = {"AMQ_SCHEDULED_CRON", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_REPEAT",
-                                              "AMQ_SCHEDULER_ACTION"};
-    static const char prefix[] = "AMQ_SCHEDULE";
-    struct amqp_value v;
-    int64_t number;
-    *delay_ms = 0;
-    if (!headers.size || !memmem(headers.data, headers.size, prefix, sizeof prefix - 1)) return RULE_DONE;
-    for (size_t i = 0; i < sizeof unsupported / sizeof *unsupported; i++)
-        if (asks_for_something(headers, unsupported[i])) activemq_ignore_schedule(p, unsupported[i]);
-    if (!asks_for_something(headers, ACTIVEMQ_DELAY_HEADER)) return RULE_DONE;
-    CHECK(amqp_table_find(headers, ACTIVEMQ_DELAY_HEADER, &v));
-    if (!amqp_mark_number(&v, &number) || number > (int64_t)AMQP_DELAY_MS_MAX)
-        return rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED,
-                           ACTIVEMQ_DELAY_HEADER " must be a number of milliseconds, up to ten years");
-    if (number > 0) *delay_ms = (uint64_t)number;
     return RULE_DONE;
 }

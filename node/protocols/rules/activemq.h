@@ -1,5 +1,5 @@
-/* ActiveMQ's conventions as bindings, routing keys and delays. The protocols decide which clients get them.
- * What Warren does not support is refused, apart from schedules, which are ignored and logged.
+/* ActiveMQ's conventions as bindings and routing keys. The protocols decide which clients get them.
+ * What Warren does not support is refused.
  *
  * Thread: the session's. All arguments are borrowed. `exchange` is the exchange of the protocol's topics. */
 #ifndef WARREN_NODE_RULES_ACTIVEMQ_H
@@ -9,8 +9,6 @@
 #include "node/protocols/rules/activemq_options.h"
 #include "node/protocols/rules/declare.h"
 #include "node/protocols/rules/publish.h"
-
-#define ACTIVEMQ_DELAY_HEADER "AMQ_SCHEDULED_DELAY"
 
 /* Returns true if a queue or a subscription has this very name, which ActiveMQ's syntax therefore does not apply to. */
 bool activemq_name_is_taken(const struct principal *p, struct slice exchange, struct activemq_name name);
@@ -46,12 +44,5 @@ enum rule_result activemq_check_virtual(struct principal *p, struct slice exchan
 enum rule_result activemq_plan_virtual(struct principal *p, struct slice exchange, struct slice queue,
                                        uint8_t space[TOPOLOGY_NAME_MAX], struct declare_plan *plan,
                                        struct refusal *refusal);
-
-/* Reads the delay that the scheduler's headers in this field table ask for, or 0. Refuses an invalid one. Never waits. */
-enum rule_result activemq_read_delay(struct principal *p, struct slice headers, uint64_t *delay_ms,
-                                     struct refusal *refusal);
-
-/* Logs that the client has asked for more than a delay, with the property or annotation `name`. */
-void activemq_ignore_schedule(struct principal *p, const char *name);
 
 #endif

@@ -323,11 +323,12 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
     result = plan->half.verb > AMQP_HALF_KEEP ? prepare_half_decision(p, request, plan, refusal)
                                               : prepare_routed(publisher, request, marks, now_ms, plan, refusal);
     if (result != RULE_DONE) return result;
-    plan->properties = plan->stamped = (struct buf){0};
+    plan->properties = plan->stamped = plan->recurrence = (struct buf){0};
     if (request->brief->flags & PUBLISH_INSPECTED_PROPERTIES) publish_rewrite_properties(request, plan);
     if (p->settings->stamps_messages) publish_stamp(p->settings, plan);
     plan->is_scheduled = false;
-    if (!request->is_relayed && ((marks && marks->schedule) || request->delay_ms || request->delivery_time_ms)) {
+    bool protocol_schedules = request->delay_ms || request->delivery_time_ms || request->recurrence || request->cancelled_key;
+    if (!request->is_relayed && ((marks && marks->schedule) || protocol_schedules)) {
         result = publish_schedule(publisher, request, plan, refusal);
         if (result != RULE_DONE) publish_plan_close(plan);
         if (result != RULE_DONE || plan->is_scheduled) return result;
@@ -354,6 +355,7 @@ void publish_plan_close(struct publish_plan *plan)
 {
     if (plan->properties.data) buf_close(&plan->properties);
     if (plan->stamped.data) buf_close(&plan->stamped);
+    if (plan->recurrence.data) buf_close(&plan->recurrence);
 }
 
 /* --- Sending --- */

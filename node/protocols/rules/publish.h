@@ -6,6 +6,7 @@
 #ifndef WARREN_NODE_RULES_PUBLISH_H
 #define WARREN_NODE_RULES_PUBLISH_H
 
+#include "node/formats/calendar/recurrence.h"
 #include "node/formats/message/half.h"
 #include "node/formats/message/properties.h"
 #include "node/protocols/rules/access.h"
@@ -51,6 +52,8 @@ struct publish_request {
     uint64_t delay_ms, delivery_time_ms;
     bool is_topic;   /* A delayed message waits even without a route, because the topic may have subscribers by then. */
     bool is_relayed; /* It comes from a shovel or a federation link, so it has had its delay. */
+    const struct recurrence *recurrence;   /* NULL unless the message recurs. Its key, or else its ID, can cancel it. */
+    const struct amqp_mark *cancelled_key; /* Unless it is NULL, it acts as x-schedule-cancel. */
 };
 
 /* A checked message and its route. */
@@ -64,7 +67,7 @@ struct outgoing {
  * until the publisher's next message or the next change of the topology. Do not copy a plan. */
 struct publish_plan {
     struct outgoing message;
-    struct buf properties, stamped;
+    struct buf properties, stamped, recurrence;
     struct amqp_marks marks;
     struct amqp_half half;
     struct enqueue_half half_command;

@@ -29,7 +29,7 @@ size_t publish_copy(const struct outgoing *message, struct outgoing_copy *copy)
                                    &c->bcc,      &c->envelope,    &route.window.exchange};
     CHECK(!m.publish.half);
     /* The structs come first, which keeps them aligned. */
-    m.publish.marks = pack(&p, m.publish.marks, sizeof *m.publish.marks);
+    struct amqp_marks *marks = pack(&p, m.publish.marks, sizeof *m.publish.marks);
     route.targets = pack(&p, route.targets, route.count * sizeof *route.targets);
     route.stores = pack(&p, route.stores, route.store_count * sizeof *route.stores);
     for (size_t i = 0; i < route.store_count; i++) {
@@ -37,7 +37,10 @@ size_t publish_copy(const struct outgoing *message, struct outgoing_copy *copy)
         if (route.stores) route.stores[i].exchange = exchange;
     }
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) *parts[i] = pack_slice(&p, *parts[i]);
+    struct slice recurrence = pack_slice(&p, m.publish.marks ? m.publish.marks->recurrence : (struct slice){0});
     if (!copy) return p.size;
+    if (marks) marks->recurrence = recurrence;
+    m.publish.marks = marks;
     m.route = &copy->route;
     m.publish.space = NULL;
     *copy = (struct outgoing_copy){m, route};

@@ -61,11 +61,11 @@ enum rule_result publish_delay(struct publisher *publisher, struct slice exchang
 static enum rule_result check_level(const struct principal *p, struct refusal *refusal)
 {
     if (topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1_3) return RULE_DONE;
-    return rule_refuse(refusal, REFUSED_PRECONDITION, "keys and cancellations of delayed messages need version 1.3; upgrade all nodes");
+    return rule_refuse(refusal, REFUSED_PRECONDITION,
+                       "recurring messages, and keys and cancellations of delayed ones, need version 1.3; upgrade all nodes");
 }
 
-/* An integer equals its digits, because some protocols have only text. */
-static bool read_key(const struct amqp_value *v, struct amqp_mark *key)
+bool publish_read_key(const struct amqp_value *v, struct amqp_mark *key)
 {
     int64_t number;
     key->size = 0;
@@ -76,6 +76,11 @@ static bool read_key(const struct amqp_value *v, struct amqp_mark *key)
         memcpy(key->bytes, v->bytes.data, key->size);
     }
     return key->size;
+}
+
+static bool has_further_keys(const struct publish_plan *plan, struct slice headers)
+{
+    return plan->message.publish.content.bcc.size || publish_copy_keys(headers, "CC").size;
 }
 
 enum rule_result publish_read_schedule_key(const struct principal *p, struct slice headers, struct publish_plan *plan,
@@ -90,7 +95,7 @@ enum rule_result publish_read_schedule_key(const struct principal *p, struct sli
         if (marks->schedule_action)
             return rule_refuse(refusal, REFUSED_PRECONDITION, "a message cannot have both %s and %s", names[marks->schedule_action],
                                names[action]);
-        if (!read_key(&v, &marks->schedule_key))
+        if (!publish_read_key(&v, &marks->schedule_key))
             return rule_refuse(refusal, REFUSED_PRECONDITION, "%s must be an integer, or a text of 1 to %d bytes", names[action],
                                AMQP_MARK_SIZE_MAX);
         marks->schedule_action = (uint8_t)action;
@@ -98,7 +103,7 @@ enum rule_result publish_read_schedule_key(const struct principal *p, struct sli
     }
     if (!marks->schedule_action) return RULE_DONE;
     /* A key belongs to one routing key. Whoever may use that one could otherwise cancel the copies for the others. */
-    if (plan->message.publish.content.bcc.size || publish_copy_keys(headers, "CC").size)
+    if (has_further_keys(plan, headers))
         return rule_refuse(refusal, REFUSED_PRECONDITION, "a message with %s cannot have CC, BCC or several destinations",
                            names[marks->schedule_action]);
     return check_level(p, refusal);
@@ -113,6 +118,24 @@ enum rule_result publish_act_on_delayed(struct publisher *publisher, enum schedu
     plan->marks = (struct amqp_marks){.schedule_action = (uint8_t)action, .schedule_serial = serial};
     plan->message.publish.marks = &plan->marks;
     return publish_delay(publisher, plan->message.publish.content.exchange, true, 0, plan, refusal);
+}
+
+/* ActiveMQ names a job after its message. */
+static enum rule_result plan_recurrence(const struct principal *p, const struct publish_request *request, struct publish_plan *plan,
+                                        struct refusal *refusal)
+{
+    struct amqp_marks *marks = &plan->marks;
+    struct amqp_properties properties;
+    if (marks->schedule_action > SCHEDULE_REPLACE) return RULE_DONE;
+    recurrence_encode(&plan->recurrence, request->recurrence);
+    marks->recurrence = buf_slice(&plan->recurrence);
+    if (!marks->schedule_action && !has_further_keys(plan, request->brief->headers) &&
+        !amqp_properties_decode(request->properties, &properties) &&
+        publish_read_key(&(struct amqp_value){.type = 'S', .bytes = properties.message_id}, &marks->schedule_key)) {
+        marks->schedule_action = SCHEDULE_REPLACE;
+        marks->schedule_serial = 0;
+    }
+    return check_level(p, refusal);
 }
 
 /* --- Headers --- */
@@ -143,10 +166,18 @@ enum rule_result publish_schedule(struct publisher *publisher, const struct publ
     if (time_ms) delay_ms = u64_minus(time_ms, session_wall_ms(p->settings));
     delay_ms = u64_max(delay_ms, request->delay_ms);
     if (!plan->message.publish.marks) plan->marks = (struct amqp_marks){0};
+    if (request->recurrence || request->cancelled_key) plan->message.publish.marks = &plan->marks;
+    if (request->cancelled_key) {
+        plan->marks.schedule_action = SCHEDULE_CANCEL;
+        plan->marks.schedule_key = *request->cancelled_key;
+        plan->marks.schedule_serial = 0;
+    }
     if (publish_read_schedule_key(p, headers, plan, refusal) != RULE_DONE) return RULE_REFUSED;
+    if (request->recurrence && plan_recurrence(p, request, plan, refusal) != RULE_DONE) return RULE_REFUSED;
+    if (request->recurrence) delay_ms = u64_minus(request->recurrence->first_ms, session_wall_ms(p->settings));
     uint8_t action = plan->marks.schedule_action;
     if (action) delay_ms = u64_max(delay_ms, plan->marks.delay_ms);
-    else if (!delay_ms) return RULE_DONE;
+    else if (!delay_ms && !request->recurrence) return RULE_DONE;
     bool needs_no_route = action > SCHEDULE_REPLACE || (request->is_topic && request->exchange.size);
     return publish_delay(publisher, request->exchange, needs_no_route, delay_ms, plan, refusal);
 }

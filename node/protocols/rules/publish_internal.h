@@ -82,4 +82,8 @@ void publish_half_route(const struct principal *p, const struct publish_request 
 /* Publishes a copy of `message` to amq.rabbitmq.trace. */
 void publish_trace(struct publisher *publisher, const struct outgoing *message);
 
+/* Reads the key of a delayed message. An integer equals its digits, because some protocols have only text. Returns false if the value
+ * is no valid key. */
+bool publish_read_key(const struct amqp_value *v, struct amqp_mark *key);
+
 #endif

@@ -5,6 +5,7 @@
 #include "node/formats/message/table.h"
 #include "node/protocols/common/transaction_quota.h"
 #include "node/protocols/rules/activemq.h"
+#include "node/protocols/rules/activemq_schedule.h"
 #include "node/protocols/stomp/headers.h"
 #include "node/protocols/stomp/session_internal.h"
 #include "router/members.h"
@@ -14,7 +15,8 @@ enum { DECLARE_QUEUE, DECLARE_TEMP_QUEUE, ATTACH_TEMP_QUEUE };
 
 /* What ActiveMQ's headers say about a message, besides its expiration. */
 struct timing {
-    uint64_t delay_ms;
+    struct activemq_schedule schedule;
+    struct buf headers; /* as the client sent them, if the schedule borrows from them */
     bool has_expired;
 };
 
@@ -28,7 +30,7 @@ void stomp_await_confirm(struct stomp_session *s, struct slice id)
 }
 
 static enum rule_result prepare(struct stomp_session *s, const struct stomp_destination *d,
-                                const struct publish_request *request, struct timing timing, struct publish_plan *plan,
+                                const struct publish_request *request, const struct timing *timing, struct publish_plan *plan,
                                 struct refusal *refusal)
 {
     struct activemq_name list = {.text = d->key};
@@ -38,7 +40,7 @@ static enum rule_result prepare(struct stomp_session *s, const struct stomp_dest
                  ? activemq_prepare(&s->publisher, d->exchange, list, *request, s->conn.now_ms, plan, refusal)
                  : publish_prepare(&s->publisher, request, s->conn.now_ms, plan, refusal);
     /* With an expiration of 0 alone, a consumer that is waiting would still get the message. */
-    if (result == RULE_DONE && timing.has_expired && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_3)
+    if (result == RULE_DONE && timing->has_expired && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_3)
         plan->message.publish.ttl_ms = ENQUEUE_TTL_EXPIRED;
     return result;
 }
@@ -54,7 +56,7 @@ static bool admit_to_commit(struct transaction *t, struct outgoing *message)
 }
 
 static enum stomp_progress publish(struct stomp_session *s, const struct stomp_destination *d,
-                                   const struct amqp_properties *p, struct slice body, struct timing timing)
+                                   const struct amqp_properties *p, struct slice body, const struct timing *timing)
 {
     struct amqp_properties_brief brief = {.flags = p->flags,
                                           .delivery_mode = p->delivery_mode,
@@ -66,9 +68,10 @@ static enum stomp_progress publish(struct stomp_session *s, const struct stomp_d
     buf_clear(&s->properties);
     amqp_properties_encode(&s->properties, p);
     struct publish_request request = {d->exchange, d->key, buf_slice(&s->properties), body, &brief,
-                                      .delay_ms = timing.delay_ms, .is_topic = d->kind == STOMP_TO_TOPIC};
+                                      .delay_ms = timing->schedule.delay_ms, .is_topic = d->kind == STOMP_TO_TOPIC};
     struct publish_plan plan;
     struct refusal refusal;
+    activemq_schedule_apply(&timing->schedule, &request);
     enum rule_result result = prepare(s, d, &request, timing, &plan, &refusal);
     if (result != RULE_DONE) return stomp_follow(s, result, &refusal);
     if (plan.message.publish.marks) deliveries_flush(&s->deliveries); /* An earlier ACK may have freed the deduplication key. */
@@ -82,7 +85,7 @@ static enum stomp_progress publish(struct stomp_session *s, const struct stomp_d
 
 /* Publishes a request whose reply-to names a temporary queue, which is created and subscribed to on its first use. */
 static enum stomp_progress publish_request(struct stomp_session *s, const struct stomp_destination *d,
-                                           struct amqp_properties *p, struct slice body, struct timing timing)
+                                           struct amqp_properties *p, struct slice body, const struct timing *timing)
 {
     struct stomp_consumer consumer = {.kind = STOMP_TO_TEMP_QUEUE, .ack_mode = STOMP_ACK_AUTO};
     if (!stomp_make_tag(s, p->reply_to, (struct slice){0}, &consumer.tag)) return STOMP_DONE;
@@ -93,20 +96,22 @@ static enum stomp_progress publish_request(struct stomp_session *s, const struct
     return publish(s, d, p, body, timing);
 }
 
-/* Takes the delay out of the headers, as ActiveMQ does, so that a consumer which passes the message on does not delay it
- * again. Sends ERROR and returns false if it is invalid. */
-static bool take_delay(struct stomp_session *s, struct amqp_properties *p, uint64_t *delay_ms)
+/* Takes the scheduler's headers out, as ActiveMQ does. Sends ERROR and returns false if they are invalid. */
+static bool take_schedule(struct stomp_session *s, struct amqp_properties *p, struct timing *timing)
 {
-    struct buf headers = {0};
+    struct activemq_schedule *schedule = &timing->schedule;
     struct refusal refusal;
-    if (activemq_read_delay(&s->principal, p->headers, delay_ms, &refusal) != RULE_DONE) {
+    struct slice name;
+    struct amqp_value value;
+    if (activemq_read_schedule(p->headers, session_wall_ms(s->principal.settings), schedule, &refusal) != RULE_DONE) {
         stomp_reject(s, "Invalid header", NULL, "%s.\n", refusal_reason(&refusal));
         return false;
     }
-    if (!*delay_ms) return true;
-    amqp_table_put_without(&headers, p->headers, ACTIVEMQ_DELAY_HEADER);
-    buf_set(&s->table, buf_slice(&headers));
-    buf_close(&headers);
+    if (!schedule->delay_ms && !schedule->recurrence.first_ms) return true;
+    timing->headers = s->table;
+    s->table = (struct buf){0};
+    for (struct reader r = reader_of(p->headers); amqp_table_next(&r, &name, &value);)
+        if (!activemq_schedule_hides(schedule, name)) amqp_table_put_value(&s->table, name, &value);
     p->headers = buf_slice(&s->table);
     return true;
 }
@@ -135,12 +140,11 @@ static bool waits_for_alarm(struct stomp_session *s)
     return (!s->publisher.holds || vhost_quota_is_reason(s->conn.alarm)) && conn_blocks_publish(&s->conn);
 }
 
-enum stomp_progress stomp_on_send(struct stomp_session *s, const struct stomp_frame *f)
+static enum stomp_progress take_send(struct stomp_session *s, const struct stomp_frame *f, struct timing *timing)
 {
     struct stomp_destination d;
     struct amqp_properties p;
     struct slice invalid;
-    struct timing timing = {0};
     char expiration[STOMP_EXPIRATION_SIZE];
     if (waits_for_alarm(s) || confirms_full(&s->publisher.confirms) ||
         fifo_rest(&s->receipts.ids).size >= STOMP_RECEIPT_BYTES_MAX)
@@ -149,9 +153,9 @@ enum stomp_progress stomp_on_send(struct stomp_session *s, const struct stomp_fr
     if (reason) return stomp_reject(s, "Invalid header", NULL, "'%.*s' %s.\n", SLICE_ARG(invalid), reason);
     if (!stomp_read_destination(s, f, &d)) return STOMP_DONE;
     if (s->settings->activemq_conventions) {
-        if (!take_delay(s, &p, &timing.delay_ms)) return STOMP_DONE;
+        if (!take_schedule(s, &p, timing)) return STOMP_DONE;
         if (s->request.has_created) return bind_created_queue(s);
-        timing.has_expired = stomp_activemq_apply_expires(s, f, &p, expiration);
+        timing->has_expired = stomp_activemq_apply_expires(s, f, &p, expiration);
     }
     if (s->request.step == DECLARE_QUEUE) {
         struct activemq_name part = {.text = d.key};
@@ -163,6 +167,14 @@ enum stomp_progress stomp_on_send(struct stomp_session *s, const struct stomp_fr
     }
     if (split_begins(p.reply_to, STOMP_TEMP_QUEUE_PREFIX)) return publish_request(s, &d, &p, f->body, timing);
     return publish(s, &d, &p, f->body, timing);
+}
+
+enum stomp_progress stomp_on_send(struct stomp_session *s, const struct stomp_frame *f)
+{
+    struct timing timing = {0};
+    enum stomp_progress progress = take_send(s, f, &timing);
+    buf_close(&timing.headers);
+    return progress;
 }
 
 /* --- Receipts --- */

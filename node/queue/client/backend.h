@@ -104,8 +104,6 @@ struct backend {
     uint64_t (*count)(void *self, enum backend_census what, struct slice name);
     void (*entered)(void *self, struct slice user, struct slice vhost); /* the connection is open, and counts */
     void (*refused)(void *self, uint16_t code); /* a client of the stream protocol was told this code: it is counted */
-    /* Logs that Warren ignores `what` of this client. May be NULL. */
-    void (*ignored)(void *self, const char *peer, struct slice user, struct slice what, const char *reason);
     void (*count_reads)(void *self, uint64_t stream, const struct backend_reads *reads); /* adds to its statistics */
     /* Lists the session under this key until use_end() (use_index.h). May be NULL. */
     void (*uses)(void *self, struct use *use, uint64_t key);

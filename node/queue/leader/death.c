@@ -145,7 +145,7 @@ bool death_compose_pending(struct death *d, uint8_t kind, uint64_t details, stru
     if (row->origin == PENDING_FROM_MQTT) return death_compose_mqtt(d, names, content, kind, details);
     if (row->origin == PENDING_FROM_TRANSACTION) return death_compose_half(d, names, content, kind, details);
     CHECK(row->origin == PENDING_FROM_EXCHANGE);
-    return death_compose_kept(d, names, content, kind == PENDING_DELAYED);
+    return death_compose_kept(d, names, content, kind == PENDING_DELAYED, kind == PENDING_DELAYED ? details : 0);
 }
 
 bool death_compose_for_reason(struct death *d, uint8_t reason, struct slice names,

@@ -35,7 +35,7 @@ bool death_compose(struct death *d, const struct queue_settings *queue, struct s
                    uint64_t clock_ms);
 /* A message that an exchange kept: as it was; with `due` (x-delayed-message) but for x-delay, which is negative from
  * now on. False: it does not parse. `names`: counted vhost, counted exchange; borrowed until death_close(). */
-bool death_compose_kept(struct death *d, struct slice names, struct slice content, bool due);
+bool death_compose_kept(struct death *d, struct slice names, struct slice content, bool due, uint64_t occurrence_ms);
 /* Composes any pending message but a dead letter, as its row in pending_kind.c says. Returns false if it is malformed. */
 bool death_compose_pending(struct death *d, uint8_t kind, uint64_t details, struct slice names, struct slice content);
 /* What comes of a half message (half.c): `reason` from PENDING_COMMITTED on, `value`: what effect.pending.details says. */

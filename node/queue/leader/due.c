@@ -4,6 +4,8 @@
 #include "node/queue/leader/death.h"
 #include "node/queue/leader/deaths.h"
 
+#define OCCURRENCE_HEADER "x-schedule-time"
+
 /* In the type that RabbitMQ's plugin gives it; some clients take a longer one for unsigned. */
 static void put_delay_over(struct buf *b, int64_t delay_ms)
 {
@@ -11,7 +13,7 @@ static void put_delay_over(struct buf *b, int64_t delay_ms)
     amqp_table_put_value(b, slice_str("x-delay"), &(struct amqp_value){.type = type, .integer = -delay_ms});
 }
 
-static void put_headers(struct buf *b, struct slice headers, bool due)
+static void put_headers(struct buf *b, struct slice headers, bool due, uint64_t occurrence_ms)
 {
     struct reader r = reader_of(headers);
     struct slice key;
@@ -20,8 +22,9 @@ static void put_headers(struct buf *b, struct slice headers, bool due)
     while (amqp_table_next(&r, &key, &v)) {
         if (due && slice_is(key, "x-delay") && amqp_mark_number(&v, &delay_ms) && delay_ms > 0)
             put_delay_over(b, delay_ms);
-        else amqp_table_put_value(b, key, &v);
+        else if (!occurrence_ms || !slice_is(key, OCCURRENCE_HEADER)) amqp_table_put_value(b, key, &v);
     }
+    if (occurrence_ms) amqp_table_put_integer(b, OCCURRENCE_HEADER, (int64_t)occurrence_ms);
 }
 
 /* The time to live counts from now. It was checked when the message was published. */
@@ -35,7 +38,7 @@ uint64_t death_ttl(struct slice expiration)
     return ttl_ms;
 }
 
-bool death_compose_kept(struct death *d, struct slice names, struct slice bytes, bool due)
+bool death_compose_kept(struct death *d, struct slice names, struct slice bytes, bool due, uint64_t occurrence_ms)
 {
     struct content original;
     struct amqp_properties p;
@@ -44,7 +47,7 @@ bool death_compose_kept(struct death *d, struct slice names, struct slice bytes,
     d->exchange = reader_counted(&r);
     if (r.failed || !content_decode(bytes, &original) || amqp_properties_decode(original.properties, &p)) return false;
     struct buf headers = {0};
-    put_headers(&headers, p.headers, due);
+    put_headers(&headers, p.headers, due, occurrence_ms);
     amqp_properties_replace_headers(&d->properties, original.properties, buf_slice(&headers), 0);
     buf_close(&headers);
     d->content = original;

@@ -64,6 +64,7 @@ void forward_turn(struct host *h)
 {
     h->forwarding.urgent = false;
     parking_watch_turn(h);
+    schedules_turn(h);
     forward_route_turn(h);
     forward_send_turn(h);
     note_done(h);
@@ -75,10 +76,11 @@ void forward_tick(struct host *h)
     if (h->broker->now_ms - r->proposed_ms >= FORWARD_REPEAT_MS && list_empty(&h->waiting)) r->proposed = 0;
     forward_send_tick(h);
     parking_watch_tick(h);
+    schedules_tick(h);
 }
 
 bool forward_rests(const struct host *h)
 {
     const struct forwarding *f = &h->forwarding;
-    return !f->urgent && !f->routing.wanted && !f->sending.lanes.count && parking_watch_rests(h);
+    return !f->urgent && !f->routing.wanted && !f->sending.lanes.count && parking_watch_rests(h) && schedules_deadline_ms(h) == UINT64_MAX;
 }

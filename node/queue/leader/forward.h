@@ -10,6 +10,7 @@
 #include "base/map.h"
 #include "node/queue/leader/content_reader.h"
 #include "node/queue/leader/parking_watch.h"
+#include "node/queue/leader/schedules.h"
 #include "router/route_limit.h"
 
 enum {
@@ -54,6 +55,7 @@ struct forwarding {
     struct forward_routing routing;
     struct forward_sending sending;
     struct parking_watch parking;
+    struct schedules schedules;
 };
 
 /* forward.c */

@@ -1,6 +1,7 @@
 /* A group of this shard, seen from its leader's side: chunks and hellos in, effects out. */
 #include "node/queue/leader/leader_internal.h"
 
+#include "base/u64.h"
 #include "router/members.h"
 #include "router/policy.h"
 #include "router/site.h"
@@ -356,6 +357,7 @@ uint64_t hosts_deadline_ms(const struct broker *b)
         const struct host *h = LIST_ITEM(link, struct host, awake_link);
         if (h->backpressure.holding) return b->now_ms + 1;
         if (forward_send_deadline_ms(h) < at) at = forward_send_deadline_ms(h);
+        at = u64_min(at, schedules_deadline_ms(h));
         if (h->selector_reads && selector_reads_deadline_ms(h) < at) at = selector_reads_deadline_ms(h);
     }
     return at;

@@ -40,9 +40,9 @@ struct browsed_message {
     uint8_t state;     /* enum message_state */
     uint8_t reason;    /* a kind of pending_kind.h, if it is forwarding or arriving */
     bool redelivered;
-    uint32_t delivery_count;
+    uint32_t delivery_count; /* of a recurring message: its occurrences so far */
     uint64_t wall_ms;    /* when a delayed message is due, or when a stream accepted the message */
-    struct slice name;   /* the user of a half message or a will, or the exchange of a forwarded one */
+    struct slice name;   /* the user of a half message or a will, or the exchange of a forwarded one, or the rule of a recurring one */
     uint64_t source;     /* the queue that a forwarded message has left, or 0 */
     struct part content; /* Its blob is NULL if the content is only at `location`. */
     struct location location;
@@ -69,6 +69,7 @@ struct held_messages {
     struct slice vhost, exchange;
     struct slice routing_key; /* only for the default exchange, where it names a queue */
     uint64_t vhost_id;        /* The messages of a deleted vhost with this name are not removed at once. */
+    bool only_recurring;
 };
 /* Lists the first `count_max` at `from` or later. They are not stored in order, so each call passes over all of them. */
 void queue_machine_browse_held(const struct queue_machine *m, const struct held_messages *wanted, uint64_t from,

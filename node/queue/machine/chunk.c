@@ -88,7 +88,7 @@ bool chunk_known(struct slice bytes)
 
 bool command_known(uint8_t type)
 {
-    return (type >= COMMAND_ENQUEUE && type <= COMMAND_SCHEDULED) || type == COMMAND_TOPOLOGY ||
+    return (type >= COMMAND_ENQUEUE && type <= COMMAND_RECUR) || type == COMMAND_TOPOLOGY ||
            type == COMMAND_NOTHING;
 }
 

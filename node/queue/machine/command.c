@@ -47,6 +47,7 @@ bool command_enqueue_decode(struct slice payload, struct command_enqueue *c)
     c->queue_ids = reader_bytes(&r, count * 8);
     c->marks.store_count = 0; /* the rest of it is not looked at if there are none */
     c->marks.half.verb = c->marks.schedule.action = 0;
+    c->marks.schedule.rule.size = 0;
     if (c->flags & ENQUEUE_MARKED) enqueue_marks_read(&r, &c->marks);
     c->content = reader_bytes(&r, reader_left(&r));
     return !r.failed && (count || c->marks.store_count) && content_decode(c->content, &c->parsed);

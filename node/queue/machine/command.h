@@ -86,6 +86,8 @@ enum command_type {
     COMMAND_HANDOVER = 47, /* handover.h */
     /* from ports, from level 16 on */
     COMMAND_SCHEDULED = 48, /* scheduled.h */
+    /* from the system, from level 16 on */
+    COMMAND_RECUR = 49, /* recurring.h */
     /* meta group (node/queue/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */
@@ -163,6 +165,7 @@ struct enqueue_schedule {
     uint8_t action;   /* 0: none */
     struct slice key; /* Empty: `serial` names the message. */
     uint64_t serial;
+    struct slice rule; /* Unless it is empty, the message recurs by it (recurring.h). It needs no action. */
 };
 
 /* What a few messages bring along besides content. Slices with data NULL: not there. */

@@ -1,8 +1,10 @@
 /* What a few messages bring along besides content: deduplication, a producer's sequence, exchanges that keep them. */
+#include "node/formats/calendar/recurrence.h"
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/half_salvage.h"
 
 enum { MARK_KEY = 1, MARK_WINDOW = 2, MARK_PRODUCER = 4, MARK_STORES = 8, MARK_HALF = 16, MARK_ENTRY = 32, MARK_SCHEDULE = 64 };
+enum { MARK_RECURRENCE = 128 };
 enum { HALF_HAS_CHECK_QUEUE = 1, HALF_HAS_DEAD_LETTER_EXCHANGE = 2, HALF_TELLS = 4 };
 enum { STORE_HAS_OWNER = 0x80, STORE_HAS_EXCHANGE_ID = 0x40 /* in the kind; from level 5 on */ };
 
@@ -50,7 +52,7 @@ void enqueue_marks_put(struct buf *b, const struct enqueue_marks *m)
     buf_put_u8(b, (uint8_t)((m->key.data ? MARK_KEY : 0) | (m->window.data ? MARK_WINDOW : 0) |
                             (m->producer.data ? MARK_PRODUCER : 0) | (m->store_count ? MARK_STORES : 0) |
                             (m->half.verb ? MARK_HALF : 0) | (m->entry.data ? MARK_ENTRY : 0) |
-                            (m->schedule.action ? MARK_SCHEDULE : 0)));
+                            (m->schedule.action ? MARK_SCHEDULE : 0) | (m->schedule.rule.size ? MARK_RECURRENCE : 0)));
     if (m->key.data) {
         buf_put_counted(b, m->key);
         buf_put_varint(b, m->key_ttl_ms);
@@ -82,6 +84,7 @@ void enqueue_marks_put(struct buf *b, const struct enqueue_marks *m)
         buf_put_counted(b, m->schedule.key);
         buf_put_varint(b, m->schedule.serial);
     }
+    if (m->schedule.rule.size) buf_put_counted(b, m->schedule.rule);
 }
 
 /* A slice that is there has an address, also when it is empty. */
@@ -129,6 +132,14 @@ static void read_schedule(struct reader *r, struct enqueue_marks *m)
     if (m->store_count != 1 || !s->key.size == !s->serial) reader_fail(r);
 }
 
+/* Only the leader stores the messages of definitions, which have a name. */
+static void read_recurrence(struct reader *r, struct enqueue_marks *m)
+{
+    struct recurrence rule;
+    m->schedule.rule = reader_counted(r);
+    if (!recurrence_decode(m->schedule.rule, &rule) || rule.name.size || m->store_count != 1) reader_fail(r);
+}
+
 /* Whether there are as many stores as it says, and each is of the kind that the other marks need. */
 static bool stores_are_sound(const struct enqueue_marks *m)
 {
@@ -138,7 +149,7 @@ static bool stores_are_sound(const struct enqueue_marks *m)
     while (enqueue_store_next(&r, &s)) {
         count++;
         halves += s.kind == ENQUEUE_STORE_HALF;
-        if (m->schedule.action && s.kind != ENQUEUE_STORE_DELAY) return false;
+        if ((m->schedule.action || m->schedule.rule.size) && s.kind != ENQUEUE_STORE_DELAY) return false;
     }
     bool sound = m->half.verb ? halves == 1 && count == 1 : !halves;
     return !r.failed && count == m->store_count && sound;
@@ -171,6 +182,7 @@ bool enqueue_marks_read(struct reader *r, struct enqueue_marks *m)
     if ((which & MARK_HALF) && !(which & MARK_STORES)) reader_fail(r);
     if (which & MARK_ENTRY) read_entry(r, m);
     if (which & MARK_SCHEDULE) read_schedule(r, m);
+    if (which & MARK_RECURRENCE) read_recurrence(r, m);
     if (m->key_ttl_ms > COMMAND_TIME_MS_MAX || m->window_ttl_ms > COMMAND_TIME_MS_MAX) reader_fail(r);
     if ((which & MARK_STORES) && (!m->store_count || !stores_are_sound(m))) reader_fail(r);
     return !r->failed;

@@ -66,6 +66,11 @@ const char *alarms_block_all(const struct broker *b)
     return b->alarms.blocks_all ? reason_of(b->alarms.blocking_alarms) : NULL;
 }
 
+bool alarms_block_any(const struct broker *b)
+{
+    return b->alarms.blocked_groups;
+}
+
 void alarms_note_publish(struct broker_connection *c, uint32_t group)
 {
     struct alarm_state *a = &c->broker->alarms;

@@ -37,6 +37,9 @@ uint64_t alarms_duration_ms(const struct broker *b, uint8_t node);
 /* Returns the reason if all queue groups are blocked, and otherwise NULL. */
 const char *alarms_block_all(const struct broker *b);
 
+/* Returns whether any queue group is blocked. */
+bool alarms_block_any(const struct broker *b);
+
 /* Notes that the connection has published to the group. If that group is blocked, so is the connection from the next turn on. */
 void alarms_note_publish(struct broker_connection *c, uint32_t group);
 

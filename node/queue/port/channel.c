@@ -708,7 +708,6 @@ static void backend_fill(struct backend *backend, struct broker_connection *c)
         .count = backend_count,
         .entered = backend_entered,
         .refused = backend_refused,
-        .ignored = backend_ignored,
         .count_reads = backend_count_reads,
         .uses = backend_uses,
         .channel_open = backend_channel_open,

@@ -497,7 +497,6 @@ struct ports {
 
 struct port *broker_meta_port(struct broker *b);
 void backend_refused(void *self, uint16_t code);
-void backend_ignored(void *self, const char *peer, struct slice user, struct slice what, const char *reason);
 
 /* orphans.c */
 void orphans_tick(struct broker *b);

@@ -222,15 +222,6 @@ void backend_refused(void *self, uint16_t code)
     if (code < BACKEND_CODES) ports->refusals[code]++;
 }
 
-void backend_ignored(void *self, const char *peer, struct slice user, struct slice what, const char *reason)
-{
-    const struct broker_connection *c = self;
-    struct slice vhost = buf_slice(&c->vhost);
-    broker_note(c->broker, 1, "connection feature_ignored peer=\"%s\" user=%.*s vhost=%.*s what=\"%.*s\" reason=\"%s\"",
-                peer, (int)user.size, (const char *)user.data, (int)vhost.size, (const char *)vhost.data, (int)what.size,
-                (const char *)what.data, reason);
-}
-
 uint64_t broker_refusals(const struct broker *b, uint16_t code)
 {
     return code < BACKEND_CODES ? b->ports->refusals[code] : 0;

@@ -93,6 +93,7 @@ static void share_marked(struct sharing *s, struct publish_share *result, uint32
         marks.producer = amqp_mark_slice(&m->producer);
         marks.sequence = m->sequence;
         if (m->schedule_action) marks.schedule = schedule_of(s, m);
+        marks.schedule.rule = m->recurrence;
     }
     if (marks.key.data && marks.windowed) {
         marks.window = window->exchange;

@@ -6,6 +6,7 @@
 #include "node/formats/message/table.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/model.h"
+#include "tests/sim/swarm/schedules.h"
 
 enum { VHOST = 0, CLIENTS = 4, KEYS_PER_CLIENT = 10, QUEUES = 3, MESSAGES_MAX = 4000, FRAME_MAX = 4096 };
 enum { REQUEST_GAP_MS = 12, FAULT_GAP_MS = 2500, LOAD_MS = 12000, CALM_MS = 10000, END_MS = 120000 };
@@ -219,6 +220,7 @@ void cancellations_run(struct swarm *s, void (*tick)(struct swarm *s))
 {
     struct load *l = mem_zalloc(sizeof *l);
     uint64_t fault_ms = FAULT_GAP_MS, end_ms = LOAD_MS + CALM_MS;
+    struct schedule_load *schedules = schedule_load_create(s);
     l->s = s;
     init_client(l, &l->consumer);
     for (unsigned i = 0; i < CLIENTS; i++) init_client(l, &l->clients[i]);
@@ -229,12 +231,15 @@ void cancellations_run(struct swarm *s, void (*tick)(struct swarm *s))
             fault_ms += 1 + random_below(s->random, UINT64_C(2) * FAULT_GAP_MS);
         }
         /* Whatever still waits must get its chance to arrive, and to be acknowledged. */
-        if (ms + 1 == end_ms && (!is_complete(l) || !faults_are_over(s->faults) || health_backlog(s))) end_ms += CALM_MS;
+        if (ms + 1 == end_ms && (!is_complete(l) || !schedule_load_is_over(schedules) || !faults_are_over(s->faults) || health_backlog(s)))
+            end_ms += CALM_MS;
         tick_clients(l, ms < LOAD_MS);
+        schedule_load_tick(schedules, ms < LOAD_MS);
         tick(s);
     }
     for (unsigned i = 0; i < CLIENTS; i++) connection_close(&l->clients[i].connection);
     connection_close(&l->consumer.connection);
+    schedule_load_destroy(schedules);
     judge(l);
     mem_free(l);
 }

@@ -1,6 +1,8 @@
 #include "tests/sim/swarm/connection.h"
 
 #include "node/formats/amqp/frame.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp/session/session.h"
 #include "node/queue/port/alarms.h"
 #include "node/queue/port/quota.h"
@@ -264,6 +266,9 @@ static bool on_frame(struct connection *c, const struct amqp_frame *frame)
     case AMQP_FRAME_HEADER:
         CHECK(amqp_content_header_decode(frame->payload, &header));
         c->incoming.is_status_check = wire_read_properties(header.properties, &c->incoming.seen);
+        struct amqp_properties_brief brief;
+        if (c->handlers->body && !amqp_properties_brief(header.properties, &brief))
+            amqp_table_find_integer(brief.headers, "x-schedule-time", &c->incoming.occurrence_ms);
         c->body_left = header.body_size;
         buf_clear(&c->body);
         return true;

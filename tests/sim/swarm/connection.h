@@ -16,6 +16,7 @@ struct received {
     uint64_t tag;
     struct message *message;
     bool is_status_check; /* about a half message, not the message itself */
+    int64_t occurrence_ms; /* x-schedule-time, or 0 */
     struct delivery seen; /* key, x-death and delivery count */
 };
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The browser's part of test_page_find.py, test_send_back.py and test_cancellation.py: `page_find.py BASE_URL TOUR`."""
+"""The browser's part of test_page_find.py, test_send_back.py, test_cancellation.py and test_schedules.py: `page_find.py BASE_URL TOUR`."""
 
 import pathlib
 import tempfile
@@ -95,6 +95,15 @@ def delayed(tour):
         tour.shows(f"Message {outcome}.")
 
 
+def schedules(tour):
+    tour.go("find", "Find a message")
+    search(tour, by="schedules")
+    tour.shows("Found 1.", "report", "0 6 1 1 * Europe/Berlin")
+    for label, outcome in ("Send now", "sent"), ("Delete schedule", "deleted"):
+        tour.press(label)
+        tour.shows(f"Message {outcome}.")
+
+
 def stop_and_continue(tour):
     tour.browser.execute_script(HOLD_REQUESTS)
     search(tour)
@@ -181,4 +190,4 @@ def cluster(tour):
 
 
 if __name__ == "__main__":
-    run({"order": order, "send_back": send_back, "delayed": delayed, "browsing": browsing, "cluster": cluster})
+    run({"order": order, "send_back": send_back, "delayed": delayed, "schedules": schedules, "browsing": browsing, "cluster": cluster})

@@ -258,15 +258,34 @@ def case_scheduler(c: Any) -> None:
             equal((message.body, message.properties), ("soon", {"AMQ_SCHEDULED_REPEAT": 0, "colour": "red"}))
         assert time.time() - start >= 0.28, "the message is early"
     sender = producer(c, "later", QUEUE)
-    for name, value in ("CRON", "0 * * * *"), ("PERIOD", 1000), ("REPEAT", 3):
-        sender.send(Message(body="ignored", properties={f"AMQ_SCHEDULED_{name}": value}))
-    for name, value in ("cron", "0 * * * *"), ("period", 1000), ("repeat", 3):
-        sender.send(Message(body="ignored", annotations={symbol(f"x-opt-delivery-{name}"): value}))
     equal(send_anonymously(c, "later,topic://news", QUEUE, "refused", AMQ_SCHEDULED_DELAY=3600000), UNSUPPORTED)
     for invalid in "soon", 2 ** 60:
         equal(send_anonymously(c, "later", QUEUE, "refused", AMQ_SCHEDULED_DELAY=invalid), UNSUPPORTED)
     sender.send(Message(body="now", properties={"AMQ_SCHEDULED_DELAY": 0}))
-    equal(bodies(drain(c, receivers[0])), ["ignored"] * 6 + ["now"])
+    equal(bodies(drain(c, receivers[0])), ["now"])
+    check_recurring(c)
+
+
+def check_recurring(c: Any) -> None:
+    receiver, sender = receiver_of(c, "again", QUEUE), producer(c, "again", QUEUE)
+    sender.send(Message(body="properties", ttl=60, expiry_time=time.time() + 60,
+                        properties={"AMQ_SCHEDULED_DELAY": 1, "AMQ_SCHEDULED_PERIOD": 20, "AMQ_SCHEDULED_REPEAT": 2, "colour": "red"}))
+    for message in [receiver.receive() for _ in range(3)]:
+        equal((message.body, message.properties, message.expiry_time, message.ttl), ("properties", {"colour": "red"}, 0, 60))
+    transaction = Transaction(c)
+    transaction.proton.send(sender.link, Message(body="annotations", annotations={symbol("x-opt-delivery-repeat"): 1}))
+    transaction.proton.send(sender.link, Message(body="cron", id="ID:job", properties={"AMQ_SCHEDULED_CRON": "0 0 1 1 *"}))
+    c.wait(lambda: not sender.link.queued)
+    equal(transaction.end(transaction.proton.commit), "committed")
+    for message in [receiver.receive() for _ in range(2)]:
+        equal((message.body, "x-opt-delivery-repeat" in (message.annotations or {})), ("annotations", False))
+    sender.send(Message(body="period", properties={"AMQ_SCHEDULED_PERIOD": 20}))
+    equal(receiver.receive().body, "period")
+    removal = Message(properties={"AMQ_SCHEDULER_ACTION": "REMOVE", "scheduledJobId": "ID:job"})
+    equal([sender.send(removal, error_states=[]).remote_state == Delivery.ACCEPTED for _ in range(2)], [True, False])
+    for invalid in {"AMQ_SCHEDULED_CRON": "daily"}, {"AMQ_SCHEDULED_REPEAT": -1}, {"AMQ_SCHEDULER_ACTION": "BROWSE"}:
+        equal(send_anonymously(c, "again", QUEUE, "refused", **invalid), UNSUPPORTED)
+    equal(drain(c, receiver), [])
 
 
 def case_scheduled_expiry(c: Any) -> None:

@@ -5,15 +5,25 @@
 
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/rules/activemq.h"
+#include "node/protocols/rules/activemq_schedule.h"
 
 /* Changes a freshly parsed address of a JMS client to what it stands for. It may wait, and can then be called
  * again. Refuses what Warren does not support. */
 enum rule_result amqp10_activemq_resolve(struct amqp10_connection *c, struct amqp10_address *address, bool receives,
                                          struct refusal *refusal);
 
-/* Reads the scheduler's properties of `payload`, which is the message in the connection's `received`. If it has a delay,
- * appends a copy of it to `out` that has a delivery time instead. Refuses an invalid delay. Never waits. */
-enum rule_result amqp10_activemq_schedule(struct amqp10_connection *c, struct slice payload, struct buf *out,
+/* What the scheduler's properties ask for. It starts zeroed. */
+struct amqp10_scheduled {
+    struct activemq_schedule schedule;
+    struct buf payload; /* the message without them; empty if it has none to hide */
+    struct buf cron;    /* The schedule borrows from it. */
+};
+
+/* Reads the scheduler's properties of `payload`, which is the message in the connection's `received`. A single delay becomes a
+ * delivery time. Refuses invalid values. Never waits. Close `out` in either case. */
+enum rule_result amqp10_activemq_schedule(struct amqp10_connection *c, struct slice payload, struct amqp10_scheduled *out,
                                           struct refusal *refusal);
+/* Frees both buffers. */
+void amqp10_scheduled_close(struct amqp10_scheduled *scheduled);
 
 #endif

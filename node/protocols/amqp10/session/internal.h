@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "node/protocols/amqp10/session/state.h"
+#include "node/protocols/rules/activemq_schedule.h"
 #include "node/protocols/rules/declare.h"
 
 #define CONDITION_DECODE_ERROR "amqp:decode-error"
@@ -212,9 +213,10 @@ enum amqp10_progress amqp10_arrival_reject(struct amqp10_link *link, struct amqp
 
 enum amqp10_progress amqp10_on_message(struct amqp10_link *link, struct slice payload);
 /* Calls publish_prepare() for the message in the connection's `received`. With `is_list`, the key is a composite
- * destination. With `is_jms`, an exchange stands for a JMS topic. */
+ * destination. With `is_jms`, an exchange stands for a JMS topic. `schedule` may be NULL. */
 enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange, struct slice key, bool is_list,
-                                bool is_jms, bool transactional, struct publish_plan *plan, struct refusal *refusal);
+                                bool is_jms, bool transactional, const struct activemq_schedule *schedule, struct publish_plan *plan,
+                                struct refusal *refusal);
 
 /* --- confirm.c --- */
 

@@ -19,7 +19,8 @@ static uint64_t read_delivery_time_ms(const struct amqp10_received *m)
 }
 
 enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange, struct slice key, bool is_list,
-                                bool is_jms, bool transactional, struct publish_plan *plan, struct refusal *refusal)
+                                bool is_jms, bool transactional, const struct activemq_schedule *schedule, struct publish_plan *plan,
+                                struct refusal *refusal)
 {
     const struct amqp10_received *m = &s->connection->received;
     struct publish_request request = {.exchange = exchange,
@@ -34,6 +35,7 @@ enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange,
                                       .is_relayed = amqp10_shovel_id(s->connection) != 0};
     uint64_t now_ms = s->connection->conn.now_ms;
     struct activemq_name list = {key, exchange.size > 0};
+    if (schedule) activemq_schedule_apply(schedule, &request);
     return is_list ? activemq_prepare(&s->publisher, slice_str(AMQP10_TOPIC_EXCHANGE), list, request, now_ms, plan, refusal)
                    : publish_prepare(&s->publisher, &request, now_ms, plan, refusal);
 }
@@ -213,8 +215,9 @@ static enum amqp10_progress refuse_received(struct amqp10_link *link, enum amqp1
     return refuse(link, (struct amqp10_fault){condition, error});
 }
 
-/* `payload` is the message in the connection's `received`. */
-static enum amqp10_progress publish(struct amqp10_link *link, const struct amqp10_address *to, struct slice payload)
+/* Publishes the message in the connection's `received`, for which a transaction holds `payload`. */
+static enum amqp10_progress publish(struct amqp10_link *link, const struct amqp10_address *to, struct slice payload,
+                                    const struct activemq_schedule *schedule)
 {
     struct amqp10_session *s = link->session;
     struct amqp10_connection *c = s->connection;
@@ -224,7 +227,7 @@ static enum amqp10_progress publish(struct amqp10_link *link, const struct amqp1
     struct refusal refusal;
     enum rule_result result =
         amqp10_prepare(s, amqp10_name_slice(&to->exchange), amqp10_name_slice(&to->key), to->syntax == ACTIVEMQ_LIST,
-                       to->is_jms_topic, link->arrival.transactional, &plan, &refusal);
+                       to->is_jms_topic, link->arrival.transactional, schedule, &plan, &refusal);
     if (result == RULE_REFUSED && checks_size && !s->publisher.retries) { /* Smaller messages may follow. */
         amqp10_arrival_reject(link, amqp10_fault_of(&refusal));
         return AMQP10_DONE;
@@ -237,18 +240,20 @@ static enum amqp10_progress publish(struct amqp10_link *link, const struct amqp1
     return AMQP10_DONE;
 }
 
+/* A delay begins with the send, but a message begins to recur with the commit, which reads the properties again. */
 static enum amqp10_progress publish_with_conventions(struct amqp10_link *link, const struct amqp10_address *to,
                                                      struct slice payload)
 {
     struct amqp10_connection *c = link->session->connection;
-    struct buf scheduled = {0};
+    struct amqp10_scheduled scheduled = {0};
     struct refusal refusal;
     if (amqp10_activemq_schedule(c, payload, &scheduled, &refusal) != RULE_DONE) return refuse_by_rule(link, &refusal);
-    if (!scheduled.size) return publish(link, to, payload);
-    enum amqp10_receive_result received = amqp10_receive(&c->received, buf_slice(&scheduled));
+    if (!scheduled.payload.size) return publish(link, to, payload, &scheduled.schedule);
+    enum amqp10_receive_result received = amqp10_receive(&c->received, buf_slice(&scheduled.payload));
+    if (scheduled.schedule.delay_ms) payload = buf_slice(&scheduled.payload);
     enum amqp10_progress progress =
-        received == AMQP10_RECEIVED ? publish(link, to, buf_slice(&scheduled)) : refuse_received(link, received);
-    buf_close(&scheduled);
+        received == AMQP10_RECEIVED ? publish(link, to, payload, &scheduled.schedule) : refuse_received(link, received);
+    amqp10_scheduled_close(&scheduled);
     return progress;
 }
 
@@ -268,5 +273,5 @@ enum amqp10_progress amqp10_on_message(struct amqp10_link *link, struct slice pa
     if (c->request.step == QUEUE_READY) return jms_queue_ready(link, to);
     struct slice missing = c->request.step == DECLARE_QUEUE ? find_missing_queue(link, to) : (struct slice){0};
     if (missing.data) return declare_jms_queue(link, missing);
-    return to->has_conventions ? publish_with_conventions(link, to, payload) : publish(link, to, payload);
+    return to->has_conventions ? publish_with_conventions(link, to, payload) : publish(link, to, payload, NULL);
 }

@@ -1,5 +1,6 @@
 /* Local transactions, on top of node/protocols/common/transaction.h. Messages are routed at the commit, which checks all of
  * them first, so that most failures can be reported as a rollback. */
+#include "node/protocols/amqp10/session/activemq.h"
 #include "node/protocols/common/transaction.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/amqp10/session/sections.h"
@@ -56,10 +57,11 @@ bool amqp10_transaction_may_drop(const struct amqp10_address *to)
 bool amqp10_transaction_hold_message(struct amqp10_transaction *t, const struct amqp10_address *to,
                                      struct slice payload)
 {
-    uint8_t *at = transaction_add_message(&t->held, 4 + to->exchange.size + to->key.size + payload.size);
+    uint8_t *at = transaction_add_message(&t->held, 5 + to->exchange.size + to->key.size + payload.size);
     if (!at) return false;
     *at++ = amqp10_transaction_may_drop(to);
     *at++ = to->syntax == ACTIVEMQ_LIST;
+    *at++ = to->has_conventions;
     *at++ = (uint8_t)to->exchange.size;
     at = mempcpy(at, to->exchange.bytes, to->exchange.size);
     *at++ = (uint8_t)to->key.size;
@@ -134,6 +136,16 @@ static void check_arrivals(struct amqp10_transaction *t)
     }
 }
 
+/* Both forms of the message were accepted when it arrived. */
+static enum rule_result receive_held(struct amqp10_connection *c, struct slice payload, bool has_conventions,
+                                     struct amqp10_scheduled *scheduled, struct refusal *refusal)
+{
+    CHECK(amqp10_receive(&c->received, payload) == AMQP10_RECEIVED);
+    if (has_conventions && amqp10_activemq_schedule(c, payload, scheduled, refusal) != RULE_DONE) return RULE_REFUSED;
+    if (scheduled->schedule.recurrence.first_ms) CHECK(amqp10_receive(&c->received, buf_slice(&scheduled->payload)) == AMQP10_RECEIVED);
+    return RULE_DONE;
+}
+
 /* Checks the message, and with `publishes` sends it. Never refuses, but fails the transaction. */
 static enum rule_result take_message(struct amqp10_transaction *t, const struct transaction_message *m, bool publishes)
 {
@@ -141,12 +153,16 @@ static enum rule_result take_message(struct amqp10_transaction *t, const struct 
     struct reader r = reader_of(slice_of(m->bytes, m->size));
     bool may_be_unroutable = reader_u8(&r);
     bool is_list = reader_u8(&r);
+    bool has_conventions = reader_u8(&r);
     struct slice exchange = reader_bytes(&r, reader_u8(&r));
     struct slice key = reader_bytes(&r, reader_u8(&r));
     struct publish_plan plan;
     struct refusal refusal;
-    CHECK(amqp10_receive(&s->connection->received, reader_bytes(&r, reader_left(&r))) == AMQP10_RECEIVED);
-    enum rule_result result = amqp10_prepare(s, exchange, key, is_list, may_be_unroutable, true, &plan, &refusal);
+    struct amqp10_scheduled scheduled = {0};
+    enum rule_result result = receive_held(s->connection, reader_bytes(&r, reader_left(&r)), has_conventions, &scheduled, &refusal);
+    if (result == RULE_DONE)
+        result = amqp10_prepare(s, exchange, key, is_list, may_be_unroutable, true, &scheduled.schedule, &plan, &refusal);
+    if (result != RULE_DONE) amqp10_scheduled_close(&scheduled);
     if (result == RULE_REFUSED) transaction_fail(&t->held, refusal_reason(&refusal));
     if (result != RULE_DONE) return result == RULE_WAIT ? RULE_WAIT : RULE_DONE;
     const struct route *route = plan.message.route;
@@ -155,6 +171,7 @@ static enum rule_result take_message(struct amqp10_transaction *t, const struct 
     if (publishes && !t->held.failure && transaction_admit_message(&t->held, &plan.message))
         amqp10_publish(s, &plan.message, NULL, t);
     publish_plan_close(&plan);
+    amqp10_scheduled_close(&scheduled);
     return RULE_DONE;
 }
 

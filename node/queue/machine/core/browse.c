@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "node/queue/machine/forwarding/forwarding.h"
+#include "node/queue/machine/forwarding/recurring.h"
 
 /* A forwarded message that waits for a route has a serial number instead of its own. */
 #define AWAITS_ROUTE (UINT64_C(1) << 63)
@@ -67,6 +68,7 @@ static bool is_wanted(const struct selection *s, struct visited_message message)
 {
     const struct held_messages *wanted = s->wanted;
     const struct pending_message *d = message.pending;
+    if (wanted->only_recurring && !(d && d->recurring)) return false;
     if (wanted->state == MESSAGE_FORWARDING) return d && d->source == wanted->queue;
     if (wanted->state == MESSAGE_ARRIVING) return d && pending_is_arriving(s->machine, d, wanted->queue);
     if (state_in_exchange(s->machine, &message) != wanted->state ||
@@ -87,8 +89,12 @@ static void select_message(void *arg, const struct visited_message *message)
     if (d) {
         item.reason = d->kind;
         item.source = d->source;
-        if (item.state == MESSAGE_DELAYED) item.wall_ms = machine_clock_wall_ms(&s->machine->clock, d->due_ms);
+        if (item.state == MESSAGE_DELAYED) item.wall_ms = pending_due_wall_ms(s->machine, d);
         else item.name = d->destination;
+    }
+    if (d && d->recurring) {
+        item.name = d->recurring->rule;
+        item.delivery_count = (uint32_t)d->recurring->published;
     }
     browsed_list_add(s->list, item, &message->content);
     if (s->list->count > 2 * s->count_max) keep_lowest(s);

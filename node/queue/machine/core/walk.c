@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "node/queue/machine/forwarding/forwarding.h"
+#include "node/queue/machine/forwarding/recurring.h"
 #include "node/queue/machine/walk.h"
 
 static void collect(void *all, const struct visited_message *message)
@@ -37,7 +38,7 @@ static struct walked_record describe(const struct queue_machine *m, const struct
     record.source = d->source;
     record.exchange = d->destination;
     record.targets = pending_list_targets(m, d, targets);
-    if (message->name.kind == CONTENT_POSTPONED) record.due_wall_ms = machine_clock_wall_ms(&m->clock, d->due_ms);
+    if (message->name.kind == CONTENT_POSTPONED) record.due_wall_ms = pending_due_wall_ms(m, d);
     return record;
 }
 

@@ -1,5 +1,6 @@
 #include "node/queue/machine/forwarding/delayed.h"
 
+#include "base/u64.h"
 #include "node/queue/machine/forwarding/awaited.h"
 #include "node/queue/machine/forwarding/schedule.h"
 #include "node/queue/machine/strict_limit.h"
@@ -141,7 +142,7 @@ void schedule_update(struct queue_machine *m, struct schedule *s)
 {
     struct delayed_state *state = &m->forwarding->delayed;
     state->sealable -= s->is_sealable;
-    s->is_sealable = s->loose_count >= delayed_page_size(m);
+    s->is_sealable = s->loose_count - s->recurring >= delayed_page_size(m);
     state->sealable += s->is_sealable;
     if (s->heap) heap_remove(&schedule_order, s->heap->items, &s->heap->count, s->heap_index);
     s->heap = NULL;
@@ -175,6 +176,7 @@ void delayed_insert(struct queue_machine *m, struct pending_message *d)
     s->loose = heap_push(&scheduled_order, s->loose, &s->loose_count, &s->loose_capacity, &d);
     if (d->key.size && map_str_get(&s->loose_keys, d->key)) pending_set_key(d, (struct slice){0}); /* a damaged manifest */
     if (d->key.size) map_str_set(&s->loose_keys, d->key, d);
+    recurring_link(m, s, d);
     s->among_retries = 0; /* The upgrade moves all of them here. */
     m->forwarding->delayed.loose++;
     schedule_update(m, s);
@@ -186,6 +188,7 @@ struct pending_message *schedule_take_loose(struct queue_machine *m, struct sche
     struct pending_message *d = s->loose[index];
     CHECK(d->heap_index == index);
     heap_remove(&scheduled_order, s->loose, &s->loose_count, index);
+    recurring_unlink(m, d);
     if (d->key.size) map_str_remove(&s->loose_keys, d->key);
     m->forwarding->delayed.loose--;
     if (s->loose_count) return d;
@@ -234,7 +237,7 @@ static void drop_run(struct queue_machine *m, struct schedule *s, struct delayed
 bool delayed_must_seal(const struct queue_machine *m)
 {
     const struct delayed_state *state = &m->forwarding->delayed;
-    return state->sealable && state->loose >= loose_max(m);
+    return state->sealable && state->loose - state->recurring.count >= loose_max(m);
 }
 
 /* The order of the list differs between replicas, so it must not break a tie. */
@@ -255,11 +258,12 @@ void delayed_seal(struct queue_machine *m)
     struct delayed_state *state = &m->forwarding->delayed;
     for (uint32_t sealed = 0; sealed < loose_max(m) && delayed_must_seal(m);) {
         struct schedule *s = find_most_loose(state);
-        uint32_t count = s->loose_count < DELAYED_RUN_MAX ? (uint32_t)s->loose_count : DELAYED_RUN_MAX;
+        uint32_t count = (uint32_t)u64_min(s->loose_count - s->recurring, DELAYED_RUN_MAX);
         owners_charge_like(m, s);
         struct delayed_run *run = delayed_run_create(count, delayed_page_size(m));
         while (run->live < count) {
             struct pending_message *d = schedule_take_loose(m, s, 0);
+            CHECK(!d->recurring);
             if (d->key.size) paged_keys_add(&s->run_keys, m->keys, (struct paged_key){d->key, d->serial, run->live}, 0);
             delayed_run_append(m, run, d);
             pending_destroy(m, d);

@@ -9,6 +9,7 @@
 
 #include "base/heap.h"
 #include "node/queue/machine/forwarding/delayed_run.h"
+#include "node/queue/machine/forwarding/recurring.h"
 #include "node/queue/machine/recall.h"
 
 /* These numbers of messages are replicated behaviour. The simulator scales them with queue_bounds.due_per_entry. */
@@ -39,6 +40,7 @@ struct delayed_state {
     uint64_t last_run_number;
     struct pile saving;  /* See delayed_checkpoint.c. */
     struct recall locks; /* the IDs of prepared transactions, by the le64 serial numbers of the messages that they cancel */
+    struct recurring_state recurring;
 };
 
 /* Functions without a comment implement core/part.h. */

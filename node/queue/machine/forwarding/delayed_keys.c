@@ -56,6 +56,8 @@ static bool find(struct queue_machine *m, const struct enqueue_marks *marks, str
     CHECK(store.kind == ENQUEUE_STORE_DELAY);
     machine_upgrade(m, (enum machine_version)SINCE_SCHEDULE_KEYS);
     *w = (struct waiting){schedule_find(m, marks->vhost, store.exchange, store.owner), marks->schedule.serial};
+    const struct pending_message *d = recurring_find(m, w->serial); /* That of a definition belongs to the vhost. */
+    if (d && slice_equal(d->vhost, marks->vhost) && slice_equal(d->destination, store.exchange)) w->schedule = d->recurring->schedule;
     if (!w->schedule) return false;
     owners_charge_like(m, w->schedule);
     return marks->schedule.key.size ? find_by_key(m, w, marks->schedule.key) : find_by_serial(m, w);
@@ -68,6 +70,10 @@ bool delayed_act(struct queue_machine *m, const struct enqueue_marks *marks, str
     uint8_t action = marks->schedule.action;
     struct waiting w;
     if (!find(m, marks, &w) || (action == SCHEDULE_SEND && delayed_is_locked(m, w.serial))) return false;
+    if (action == SCHEDULE_SEND && recurring_find(m, w.serial)) {
+        recurring_send(m, recurring_find(m, w.serial));
+        return true;
+    }
     struct pending_message *d =
         w.is_loose ? schedule_take_loose(m, w.schedule, w.index) : schedule_take_from_run(m, w.schedule, w.index, w.position);
     CHECK(d->serial == w.serial);
@@ -79,7 +85,7 @@ bool delayed_act(struct queue_machine *m, const struct enqueue_marks *marks, str
         d->serial = ++m->forwarding->last_serial;
         postponed_insert(m, d);
     } else {
-        awaited_drop(m, d, routing_key);
+        if (!d->recurring) awaited_drop(m, d, routing_key);
         pending_remove(m, d, action == SCHEDULE_CANCEL ? REMOVED_CANCELLED : REMOVED_REPLACED);
     }
     return true;

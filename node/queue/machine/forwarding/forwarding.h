@@ -19,6 +19,7 @@ union pending_details {
     uint64_t outcome;       /* PENDING_OUTCOME: enum half_outcome */
     uint64_t publisher;     /* an MQTT publish or will: mqtt_client_hash() */
     uint64_t retained_copy; /* PENDING_MQTT_COPY: mqtt_copy_value() */
+    uint64_t occurrence_ms; /* PENDING_DELAYED, unless it is scheduled: the time of a recurring message's occurrence, or 0 */
     uint64_t encoded;       /* any of them, in manifests and effects */
 };
 
@@ -37,6 +38,7 @@ struct pending_message {
     struct slice targets;            /* See pending_set_targets(). */
     struct slice key;                /* See pending_set_key(). */
     struct blob *annotations;        /* a reference, or NULL */
+    struct recurring *recurring;     /* owned; NULL unless it recurs (recurring.h) */
     union pending_details details;
 
     /* The forwarding part sets these. */

@@ -5,7 +5,7 @@
 
 enum { COST_ITEM = 100 }; /* ns, for the fiber */
 enum { RECORD_TAKEN = 1, RECORD_WAS_QUEUED = 2, RECORD_TRACED = 4, RECORD_ANNOTATED = 8, RECORD_WITH_ACKS = 16 };
-enum { RECORD_KEYED = 32, RECORD_OVERTAKEN = 128 };
+enum { RECORD_KEYED = 32, RECORD_RECURS = 64, RECORD_OVERTAKEN = 128 };
 enum { KIND_HAS_TARGETS = 0x80 };
 #define SERIAL_IS_RETRY (UINT64_C(1) << 63)
 
@@ -25,10 +25,14 @@ static void encode_accounting(struct buf *b, const struct pending_message *d)
     buf_put_u8(b, (d->taken ? RECORD_TAKEN : 0) | (d->was_queued ? RECORD_WAS_QUEUED : 0) |
                       (d->is_traced ? RECORD_TRACED : 0) | (d->annotations ? RECORD_ANNOTATED : 0) |
                       (d->with_acks ? RECORD_WITH_ACKS : 0) | (d->key.size ? RECORD_KEYED : 0) |
-                      (d->is_overtaken ? RECORD_OVERTAKEN : 0));
+                      (d->recurring ? RECORD_RECURS : 0) | (d->is_overtaken ? RECORD_OVERTAKEN : 0));
     if (d->is_traced) buf_put_varint(b, d->trace_position);
     if (d->annotations) buf_put_counted(b, slice_of(d->annotations->data, d->annotations->size));
     if (d->key.size) buf_put_counted(b, d->key);
+    if (!d->recurring) return;
+    buf_put_counted(b, d->recurring->rule);
+    buf_put_le64(b, d->recurring->time_ms);
+    buf_put_varint(b, d->recurring->published);
 }
 
 void pending_list_encode(struct queue_machine *m, struct checkpoint *c, struct list *records)
@@ -112,6 +116,14 @@ static void restore_targets(struct reader *r, struct pending_message *d)
     if (!r->failed) pending_set_targets(d, targets);
 }
 
+static void restore_recurrence(struct reader *r, struct pending_message *d)
+{
+    if (d->number || d->due_ms != UINT64_MAX || !recurring_attach(d, reader_counted(r))) reader_fail(r);
+    if (r->failed) return;
+    d->recurring->time_ms = reader_le64(r);
+    d->recurring->published = reader_varint(r);
+}
+
 static void restore_accounting(struct reader *r, struct pending_message *d)
 {
     CHECK(!d->annotations);
@@ -126,6 +138,7 @@ static void restore_accounting(struct reader *r, struct pending_message *d)
     if (d->is_traced) d->trace_position = reader_varint(r);
     if (flags & RECORD_ANNOTATED) d->annotations = annotations_read(r);
     if (flags & RECORD_KEYED) pending_set_key(d, reader_counted(r));
+    if (flags & RECORD_RECURS) restore_recurrence(r, d);
 }
 
 static void restore_record(struct queue_machine *m, struct reader *r, struct list *records)
@@ -179,6 +192,7 @@ static void restore_postponed(struct queue_machine *m, struct reader *r)
         restore_names(r, d);
     }
     if (d->is_overtaken && d->kind == PENDING_DELAYED) reader_fail(r);
+    if (d->recurring && (again || !machine_has(m, SINCE_SCHEDULE_KEYS))) reader_fail(r);
     postponed_insert(m, d);
 }
 
@@ -204,6 +218,7 @@ static void digest_postponed(void *arg, struct pending_message *d)
     uint64_t aim = pending_may_retry(d) ? hash_slice(d->targets) ^ hash_u64(d->source) : hash_slice(d->destination);
     CHECK(!d->lanes);
     if (d->key.size) aim += hash_slice(d->key);
+    if (d->recurring) aim += hash_slice(d->recurring->rule) ^ hash_u64(d->recurring->time_ms ^ hash_u64(d->recurring->published));
     sum->value += 1 + hash_u64(d->due_ms ^ hash_u64(d->serial ^ aim ^ (uint64_t)d->kept.content.size << 32));
     fiber_worked(sum->fiber, COST_ITEM);
 }

@@ -51,6 +51,9 @@ static bool apply(struct queue_machine *m, struct machine_port *port, const stru
     case COMMAND_FORWARDED:
         outbox_forwarded(m, command, effects);
         return true;
+    case COMMAND_RECUR:
+        recurring_apply(m, command, chunk, effects);
+        return true;
     default:
         return false;
     }

@@ -20,6 +20,8 @@ void pending_destroy(struct queue_machine *m, struct pending_message *d)
 {
     CHECK(!d->lanes);
     if (d->charged_bytes) m->forwarding->spill.charged_bytes -= d->charged_bytes;
+    recurring_unlink(m, d);
+    mem_free(d->recurring);
     blob_unref(d->annotations);
     mem_free((void *)d->vhost.data);
     mem_free((void *)d->targets.data);
@@ -122,6 +124,7 @@ void pending_charge(struct queue_machine *m, const struct pending_message *d)
     mem_owner_adopt(d->vhost.data);
     mem_owner_adopt(d->targets.data);
     mem_owner_adopt(d->key.data);
+    mem_owner_adopt(d->recurring);
     mem_owner_adopt(d->annotations);
 }
 

@@ -59,7 +59,11 @@ void forwarding_delay(struct queue_machine *m, const struct enqueue_marks *marks
     m->unsaved_weight += content->size + MESSAGE_OVERHEAD;
     pending_set_destination(d, marks->vhost, store->exchange);
     pending_set_key(d, marks->schedule.key);
-    if (!store->exchange.size) awaited_note(m, marks->vhost, content, d->due_ms);
+    if (!store->exchange.size && !marks->schedule.rule.size) awaited_note(m, marks->vhost, content, d->due_ms);
+    if (marks->schedule.rule.size) {
+        machine_upgrade(m, (enum machine_version)SINCE_SCHEDULE_KEYS);
+        CHECK(recurring_attach(d, marks->schedule.rule));
+    }
     postponed_insert(m, d);
 }
 
@@ -125,6 +129,7 @@ void pending_retry_later(struct queue_machine *m, struct pending_message *d, uin
 {
     CHECK(pending_may_retry(d) || d->kind == PENDING_DELAYED);
     delayed_count_outside(m, d, false);
+    if (d->kind == PENDING_DELAYED) d->details.occurrence_ms = 0; /* A schedule does not store it. */
     d->number = 0;
     d->due_ms = timer_end_ms(m, after_ms);
     d->serial = ++m->forwarding->last_serial;

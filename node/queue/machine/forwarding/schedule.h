@@ -15,6 +15,7 @@ struct schedule {
     struct delayed_run **runs; /* a heap */
     size_t run_count, run_capacity;
     uint64_t in_runs;
+    size_t recurring;                 /* of the loose messages. They come last in the heap, and join no run. */
     struct map_str loose_keys;        /* the loose messages that have a key */
     struct paged_keys *run_keys;      /* The number of a key is its message's serial number, and the value its position in a run. */
     uint64_t released, among_retries; /* See delayed_count_outside(). */

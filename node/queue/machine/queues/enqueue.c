@@ -2,6 +2,7 @@
 #include "base/u64.h"
 #include "node/queue/machine/core/largest.h"
 #include "node/queue/machine/forward_command.h"
+#include "node/queue/machine/forwarding/recurring.h"
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/port_id.h"
@@ -408,7 +409,7 @@ void queues_apply_enqueue(struct queue_machine *m, struct machine_port *port, co
         return;
     }
     if (c.marks.half.verb) refused = !half_take(m, &c, &content, &c.parsed, effects);
-    else if (c.marks.store_count) refused = !keep(m, port, &c, &content, &c.parsed, effects);
+    else if (c.marks.store_count) refused = !recurring_has_space(m, &c.marks, 0) || !keep(m, port, &c, &content, &c.parsed, effects);
     struct reader ids = reader_of(c.queue_ids);
     for (uint32_t i = 0; i < c.queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));

@@ -1,6 +1,7 @@
 /* Decides whether a Raft group can commit its share of a transaction. */
 #include "base/hash.h"
 #include "base/u64.h"
+#include "node/queue/machine/forwarding/recurring.h"
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/queues/annotation_limit.h"
 #include "node/queue/machine/queues/transaction.h"
@@ -15,6 +16,7 @@ struct tally {
     struct map_u64 demands; /* by queue */
     struct map_u64 halves;  /* See half_would_take(). */
     struct map_u64 keys;    /* hashes of the schedule keys that the transaction itself gives; it owns no values */
+    uint64_t recurring;     /* messages */
 };
 
 /* --- Messages --- */
@@ -107,6 +109,7 @@ static bool can_store(struct queue_machine *m, const struct port_transaction *t,
     if (!held_command_read_enqueue(t, held, &c) || has_mqtt_store(&c)) return false;
     if (c.marks.half.verb && !can_take_half(m, held, &c, tally)) return false;
     if (c.marks.schedule.action && !can_schedule(m, &c.marks, tally)) return false;
+    if (c.marks.schedule.rule.size && !recurring_has_space(m, &c.marks, tally->recurring++)) return false;
     struct reader ids = reader_of(c.queue_ids);
     for (uint32_t i = 0; i < c.queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));

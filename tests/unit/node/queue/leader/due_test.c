@@ -54,7 +54,7 @@ static void when_it_is_due_all_is_as_it_was_but_the_delay(void **state)
     amqp_table_put_integer(&headers, "x-delay", 500);
     amqp_table_put_string(&headers, "other", slice_str("stays"));
     open_kept(&k, &headers, "1500");
-    assert_true(death_compose_kept(&d, buf_slice(&k.names), buf_slice(&k.content), true));
+    assert_true(death_compose_kept(&d, buf_slice(&k.names), buf_slice(&k.content), true, 0));
     assert_true(slice_is(d.vhost, "/") && slice_is(d.exchange, "later"));
     assert_true(slice_is(d.content.exchange, "front") && slice_is(d.content.routing_key, "key"));
     assert_true(slice_is(d.content.body, "body"));
@@ -81,7 +81,7 @@ static void a_delay_that_is_over_has_one_type_whatever_it_was_sent_as(void **sta
         struct amqp_value delay;
         amqp_table_put_value(&headers, slice_str("x-delay"), &sent[i]);
         open_kept(&k, &headers, NULL);
-        assert_true(death_compose_kept(&d, buf_slice(&k.names), buf_slice(&k.content), true));
+        assert_true(death_compose_kept(&d, buf_slice(&k.names), buf_slice(&k.content), true, 0));
         assert_true(amqp_table_find(d.headers, "x-delay", &delay));
         assert_int_equal(delay.type, 'I');
         assert_int_equal(delay.integer, -500);
@@ -99,7 +99,7 @@ static void a_history_changes_nothing(void **state)
     int64_t delay;
     amqp_table_put_integer(&headers, "x-delay", 500);
     open_kept(&k, &headers, NULL);
-    assert_true(death_compose_kept(&d, buf_slice(&k.names), buf_slice(&k.content), false));
+    assert_true(death_compose_kept(&d, buf_slice(&k.names), buf_slice(&k.content), false, 0));
     assert_true(amqp_table_find_integer(d.headers, "x-delay", &delay));
     assert_int_equal(delay, 500);
     assert_true(d.ttl_ms == UINT64_MAX);
@@ -115,8 +115,8 @@ static void what_does_not_parse_is_refused(void **state)
     struct buf headers = {0};
     struct death d = {0};
     open_kept(&k, &headers, NULL);
-    assert_false(death_compose_kept(&d, slice_of(k.names.data, 3), buf_slice(&k.content), true));
-    assert_false(death_compose_kept(&d, buf_slice(&k.names), slice_of(k.content.data, 5), true));
+    assert_false(death_compose_kept(&d, slice_of(k.names.data, 3), buf_slice(&k.content), true, 0));
+    assert_false(death_compose_kept(&d, buf_slice(&k.names), slice_of(k.content.data, 5), true, 0));
     death_close(&d);
     close_kept(&k, &headers);
 }

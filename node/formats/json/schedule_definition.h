@@ -1,0 +1,27 @@
+/* The definition of a schedule: a runtime parameter with a message and its rule (docs/use/delayed-messages.md). Any thread. */
+#ifndef WARREN_NODE_JSON_SCHEDULE_DEFINITION_H
+#define WARREN_NODE_JSON_SCHEDULE_DEFINITION_H
+
+#include <jansson.h>
+
+#include "node/formats/calendar/recurrence.h"
+
+#define SCHEDULE_COMPONENT "schedule"
+enum { SCHEDULES_PER_VHOST_MAX = 1000 };
+
+struct schedule_definition {
+    struct slice exchange, routing_key;
+    struct buf properties, payload;
+    struct recurrence rule; /* without its name, version and first time */
+};
+
+/* Reads the value of a parameter, from which `d` borrows. It does not look at the cron expression or the time zone. Returns false and
+ * fills `err` if the value is invalid. Close `d` in either case. */
+bool schedule_definition_read(struct schedule_definition *d, const json_t *value, struct err *err);
+/* Frees the properties and the payload. */
+void schedule_definition_close(struct schedule_definition *d);
+
+/* Returns a new object that describes the rule with the keys of a definition. */
+json_t *schedule_rule_json(const struct recurrence *rule);
+
+#endif

@@ -1,0 +1,166 @@
+"""Schedules publish a message by an interval or a cron expression, and each occurrence once."""
+
+import time
+
+import kit
+import standby_kit
+import stomp_kit
+from auth_kit import allow_topics, make_limited_user
+from ctl_kit import Ctl
+from disk_kit import fill_segments
+from http_api import Api
+from program_kit import browse
+from queue_kit import ready, wait_ready
+
+NEW_YEAR = {"cron": "0 6 1 1 *", "time-zone": "Europe/Berlin"}
+
+
+def set_up(node):
+    api = Api(node)
+    kit.wait_for("the feature level", lambda: api.get("/cluster/members")["level"] >= 16)
+    api.put("/queues/%2F/ticks", {"durable": True})
+    return api
+
+
+def define(api, name, value, expect=201):
+    return api.put(f"/parameters/schedule/%2F/{name}", {"value": {"routing-key": "ticks", "payload": name, **value}}, expect=expect)
+
+
+def listed(api):
+    return {message["schedule"]["name"]: message for message in api.post("/messages/%2F/search", {"recurring": True}).json["messages"]}
+
+
+def wait_published(api, name, count):
+    kit.wait_for(f"{count} occurrences of {name}", lambda: listed(api).get(name, {}).get("schedule", {}).get("published", -1) >= count)
+
+
+def take_times(node, count):
+    """Takes exactly so many messages, and returns the times of each schedule's occurrences."""
+    times = {}
+    with kit.connected(node) as connection:
+        wait_ready(connection, "ticks", count)
+        for event in kit.consume(connection, "ticks", count):
+            times.setdefault(event.body.decode(), []).append(event.properties["headers"]["x-schedule-time"])
+        assert ready(connection, "ticks") == 0
+    return times
+
+
+def gaps(times):
+    return [later - earlier for earlier, later in zip(times, times[1:])]
+
+
+def test_failovers():
+    """Each occurrence arrives once while the leader is killed again and again"""
+    with kit.cluster(nodes=3, settings={"cluster.groups": 1}) as cluster:
+        api = set_up(cluster.nodes[0])
+        define(api, "often", {"interval-ms": 100})
+        wait_published(api, "often", 1)
+        for _ in range(3):
+            leader = kit.wait_for("a leader", lambda: cluster.leader("ticks"))
+            survivor = Api(kit.others(cluster, leader)[0])
+            count = kit.wait_for("the schedule", lambda: listed(survivor).get("often"))["schedule"]["published"]
+            kit.kill(leader)
+            wait_published(survivor, "often", count + 3)
+            kit.start(cluster, leader)
+        deleted_ms = 1000 * time.time()
+        api.delete("/parameters/schedule/%2F/often")
+        waiting = {"states": ["delayed", "unrouted", "arriving"]}
+        kit.wait_for("all are routed", lambda: not api.post("/messages/%2F/search", waiting).json["messages"])
+        with kit.connected(cluster.nodes[0]) as connection:
+            count = ready(connection, "ticks")
+        times = take_times(cluster.nodes[0], count)["often"]
+        assert gaps(times) == [100] * (count - 1)
+        assert times[-1] > deleted_ms - 1000 * kit.seconds(5)
+
+
+def test_outage():
+    """After an outage, one late occurrence comes by default, and all or none on request; the count survives a checkpoint"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1, "checkpoint.log_bytes": "256KiB"}) as cluster:
+        node = cluster.nodes[0]
+        api = set_up(node)
+        define(api, "ended", {"interval-ms": 100, "count": 1})
+        wait_published(api, "ended", 1)
+        fill_segments(cluster, "queue", [b"other"])  # It causes checkpoints.
+        take_times(node, 1)
+        start_s = int(time.time()) + 3
+        seconds = ",".join(str((start_s + i) % 60) for i in range(2))
+        end = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(start_s + 30))
+        for missed in "one", "all", "none":
+            define(api, missed, {"cron": f"{seconds} * * * * *", "end": end, **({"missed": missed} if missed != "one" else {})})
+        kit.wait_for("the schedules are stored", lambda: len(listed(api)) == 4)
+        due = {name: message["due_at_ms"] for name, message in listed(api).items()}
+        kit.kill(node)
+        kit.wait_for("the occurrences are missed", lambda: time.time() > start_s + 1)
+        kit.start(cluster, node)
+        kit.wait_for("all have ended", lambda: [message["due_at_ms"] for message in listed(api).values()] == [None] * 4)
+        assert take_times(node, 3) == {"one": [due["one"]], "all": [1000 * start_s, 1000 * start_s + 1000]}
+
+
+def test_definitions_and_permissions():
+    """A definition is checked, needs the write permission, is exported and imported, and outlives its target"""
+    with kit.cluster(nodes=1) as cluster:
+        node = cluster.nodes[0]
+        api = set_up(node)
+        for wrong, reason in (({}, "either"), ({"cron": "61 * * * *"}, "minute"), ({**NEW_YEAR, "time-zone": "Berlin"}, "time zone"),
+                              ({"interval-ms": 1}, "interval-ms"), ({**NEW_YEAR, "end": "2030-02-30T00:00:00Z"}, "'end'"),
+                              ({**NEW_YEAR, "timezone": "UTC"}, "no key"), ({**NEW_YEAR, "properties": {"user_id": "guest"}}, "user_id")):
+            assert reason in define(api, "wrong", wrong, expect=400).json["reason"]
+        make_limited_user(node, "limited", "policymaker", ".*", "^amq.topic$")
+        allow_topics(api, "limited", write="^own$")
+        limited = Api(node, "limited", "secret")
+        define(limited, "denied", NEW_YEAR, expect=400)
+        define(limited, "denied", {**NEW_YEAR, "exchange": "amq.topic"}, expect=400)
+        define(limited, "own", {**NEW_YEAR, "exchange": "amq.topic", "routing-key": "own"})
+
+        define(api, "lost", {"interval-ms": 100, "exchange": "later"})
+        wait_published(api, "lost", 2)
+        assert [queue["name"] for queue in api.get("/queues")] == ["ticks"], "nothing is parked"
+        api.put("/exchanges/%2F/later", {"type": "fanout", "durable": True})
+        api.post("/bindings/%2F/e/later/q/ticks", {}, expect=201)
+        with kit.connected(node) as connection:
+            assert kit.bodies_of(kit.consume(connection, "ticks", 1)) == [b"lost"]
+
+        exported = api.get("/definitions")
+        api.delete("/parameters/schedule/%2F/own")
+        define(api, "lost", NEW_YEAR, expect=204)
+        kit.wait_for("the changes", lambda: [message["schedule"].get("cron") for message in listed(api).values()] == [NEW_YEAR["cron"]])
+        api("POST", "/definitions", exported)
+        kit.wait_for("the import", lambda: sorted(message["to_exchange"] for message in listed(api).values()) == ["amq.topic", "later"])
+
+
+def test_operators():
+    """warrenctl and the page list schedules, send them now and delete them; a STOMP client cancels its own"""
+    with stomp_kit.stomp_cluster() as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
+        node = cluster.nodes[0]
+        api, ctl, client = set_up(node), Ctl(node.http_port), stomp_kit.logged_in(node)
+        client.call("SEND", {"destination": "/amq/queue/ticks", "AMQ_SCHEDULED_CRON": "0 0 1 1 *", "x-schedule-key": "job"})
+        ctl("set_schedule", "other", '{"routing-key": "ticks", "exchange": "amq.direct", "interval-ms": 3600000}')
+        define(api, "report", NEW_YEAR)
+        kit.wait_for("the schedules are stored", lambda: len(listed(api)) == 3)
+        rows = ctl.json("list_schedules")
+        assert [row["rule"] for row in rows] == ["every 3600000 ms", "0 0 1 1 * UTC", "0 6 1 1 * Europe/Berlin"]
+        assert "01-01" in rows[2]["next"]
+        assert "05:00:00" in rows[2]["next"]
+        client.call("SEND", {"destination": "/amq/queue/ticks", "x-schedule-cancel": "job"})
+        ctl("send_schedule", "other")
+        ctl("clear_schedule", "other")
+        ctl("send_schedule", "unknown", code=65)
+        ctl("send_schedule", "report")
+        kit.wait_for("one schedule is left", lambda: list(listed(api)) == ["report"])
+        browse(node, "schedules", "page_find.py")
+        assert kit.bodies_of(kit.consume(connection, "ticks", 2)) == [b"report"] * 2
+        assert api.get("/parameters/schedule") == []
+        kit.wait_for("no schedule is left", lambda: not listed(api))
+
+
+def test_standby():
+    """A standby publishes nothing until a switchover, and then continues with the next occurrence"""
+    with standby_kit.two_sites() as (a, b):
+        set_up(a.first)
+        standby_kit.pair(a, b)
+        define(a.api, "often", {"interval-ms": 200, "count": 25})
+        wait_published(a.api, "often", 3)
+        a.ctl("standby", "switchover")
+        b.wait_healthy()
+        wait_published(b.api, "often", 25)
+        assert gaps(take_times(b.first, 25)["often"]) == [200] * 24
