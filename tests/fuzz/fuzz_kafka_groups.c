@@ -1,7 +1,7 @@
 // room: node_queue_machine sim_disk
 /* Commands for Kafka's consumer groups and transactions, well-formed or not. All invariants hold after each, a follower has
- * the leader's digest, and so does a machine that is restored from a checkpoint. Each payload is also read as an assignment
- * and as the replies about transactions. The group has one stream, and a payload for COMMAND_PARTITION goes there.
+ * the leader's digest, and so does a machine that is restored from a checkpoint. Each payload is also read as an assignment,
+ * as a subscription and as the replies about transactions. The group has one stream, and a payload for COMMAND_PARTITION goes there.
  *
  * The input is a run of steps: u8 port and time | u8 size | payload. */
 #include "node/formats/kafka/assignment.h"
@@ -46,6 +46,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         struct slice payload = reader_bytes(&r, reader_u8(&r));
         for (struct kafka_assignment a = kafka_assignment_open(payload); kafka_assignment_next(&a);)
             CHECK(a.topic.size < payload.size);
+        for (struct kafka_assignment a = kafka_subscription_owned(payload); kafka_assignment_next(&a);)
+            CHECK(a.topic.size < payload.size);
+        CHECK(!kafka_assignment_has_user_data(payload) || payload.size);
         read_replies(payload);
         chunk_writer_begin(&w, port ? port_id(1, 1, port) : 0, port ? sent[port]++ : 0, 0);
         chunk_writer_begin_command(&w, 0, head & IS_PARTITION ? COMMAND_PARTITION : COMMAND_KAFKA_GROUP, payload.size);

@@ -1,7 +1,9 @@
 // room: node_protocols_kafka_session node_protocols_stomp node_protocols_amqp_session
 /* A Kafka session. The first byte chooses how the broker behaves, and the second one the size of the pieces in which the
- * rest arrives. The topic "t" exists. Writes and reads time out, and consumer groups are unavailable. */
+ * rest arrives. The topic "t" exists. Writes and reads time out, and consumer groups are unavailable, except
+ * that they ask for the topics of a heartbeat. */
 #include "node/protocols/rules/rule.h"
+#include "node/queue/machine/kafka_group_command.h"
 #include "tests/unit/node/protocols/kafka/session/client.h"
 
 enum { SLOW = 1, STALE = 2, FAILS = 4, ALARMS = 8, NOBODY = UINT16_MAX, QUEUES_MAX = 16 };
@@ -21,8 +23,9 @@ static void ignore_read(void *self, struct backend_channel *c, const struct stre
 
 static void fail_group(void *self, struct backend_channel *c, uint32_t group, const struct command_kafka_group *command)
 {
-    (void)group, (void)command;
-    fake_question(self, c, &unknown);
+    const struct backend_reply needs_topics = {.result.kafka_group.error = CONSUMER_GROUP_NEEDS_TOPICS};
+    (void)group;
+    fake_question(self, c, command->op == KAFKA_GROUP_OP_HEARTBEAT && command->data.size ? &needs_topics : &unknown);
 }
 
 static void act_as_broker(struct harness *h, uint8_t mode, size_t turn)

@@ -23,7 +23,7 @@ add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swa
     kafka/auditor.c kafka/client.c kafka/member.c kafka/model_groups.c kafka/model_log.c kafka/producer.c
     kafka/amqp_publisher.c kafka/model_compaction.c kafka/reads.c kafka/records.c kafka/topic.c kafka/workload.c
     kafka/amqp_reader.c kafka/amqp_socket.c kafka/late_requests.c kafka/model_transactions.c kafka/transaction_auditor.c
-    kafka/transactor.c kafka/transactor_requests.c)
+    kafka/member_heartbeats.c kafka/member_owners.c kafka/transactor.c kafka/transactor_requests.c)
 target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_amqp10_session node_protocols_mqtt_session
     node_protocols_kafka_session)
 

@@ -84,6 +84,18 @@ REQUESTS: dict[str, tuple[int, int, Any, Any]] = {
     "ListTransactions": (66, 1, {"states": ["str"], "ids": ["i64"], "duration": "i64"},
                          {"error": "i16", "unknown": ["str"], "found": [{"name": "str", "id": "i64", "state": "str"}]}),
 }
+OWNED = [{"id": "id", "partitions": ["i32"]}]
+ASSIGNMENT = {"topics": [{"id": "id", "name": "str", "partitions": ["i32"]}]}
+REQUESTS["ConsumerGroupHeartbeat"] = (68, 1, {
+    "group": "str", "member": "str", "epoch": "i32", "instance": "str", "rack": "str", "rebalance": "i32", "topics": ["str"],
+    "pattern": "str", "assignor": "str", "owned": OWNED}, {
+    "error": "i16", "message": "str", "member": "str", "epoch": "i32", "interval": "i32", "has_assignment": "i8",
+    "assignment": {"topics": OWNED}})
+REQUESTS["ConsumerGroupDescribe"] = (69, 1, {"groups": ["str"], "operations": "bool"}, {
+    "groups": [{"error": "i16", "message": "str", "name": "str", "state": "str", "epoch": "i32", "target_epoch": "i32", "assignor": "str",
+                "members": [{"member": "str", "instance": "str", "rack": "str", "epoch": "i32", "client": "str", "host": "str",
+                             "topics": ["str"], "pattern": "str", "assignment": ASSIGNMENT, "target": ASSIGNMENT, "type": "i8"}],
+                "operations": "i32"}]})
 # The last versions in which all transactions of a producer have the same epoch.
 REQUESTS["AddOffsetsToTxn"] = (25, 3, {**PRODUCER, "group": "str"}, {"error": "i16"})
 REQUESTS["EndTxn 3"] = (26, 3, REQUESTS["EndTxn"][2], {"error": "i16"})

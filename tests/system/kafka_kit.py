@@ -136,6 +136,14 @@ def kcat(address: str, *arguments: str, text: str = "") -> str:
     return done.stdout
 
 
+def newer_python() -> str:
+    """Returns a Python whose librdkafka has the consumer protocol, or skips the test."""
+    python = places.ROOT / "build" / "librdkafka" / "bin" / "python"
+    if not python.exists():
+        raise kit.Skip("a current librdkafka is missing; run ha/setup test with micromamba")
+    return str(python)
+
+
 def java_command(program: str, needed_class: str = "org.apache.kafka.clients.producer.KafkaProducer") -> list[str]:
     """Returns the command that runs a Java program in clients/, or skips the test. KAFKA_CLASSPATH can name other libraries."""
     classes = os.environ.get("KAFKA_CLASSPATH") or ":".join(map(str, sorted(JAVA_LIBRARIES.glob("*.jar"))))

@@ -22,6 +22,7 @@ import kafka_kit
 import kit
 import places
 from cluster_kit import level_of
+from http_api import Api
 from kafka_kit import create_topic, java_command, kafka_cluster, produce, read
 from namespaces import Namespaces
 from ports import free_base_port
@@ -29,6 +30,7 @@ from release_kit import binary_of
 
 PARTITIONS, WINDOW = 3, 60  # The window is the number of orders whose results are outstanding.
 SETTINGS = {"kafka.initial_rebalance_delay_ms": 0, "shards": 1}
+CONSUMER_SETTINGS = {**SETTINGS, "kafka.consumer_session_timeout_ms": 3000}
 OUTPUTS = ("debits", "credits")
 
 
@@ -122,9 +124,12 @@ class Application:
 
 
 @contextlib.contextmanager
-def transforming(cluster: Any, library: str) -> Iterator[Application]:
+def transforming(cluster: Any, library: str, protocol: str = "classic") -> Iterator[Application]:
     """Runs the workers during the block, and then checks that each order has exactly one result in each topic."""
-    command = java_command("KafkaTransform") if library == "java" else [sys.executable, kit.HERE / "clients" / "kafka_transform.py"]
+    python = sys.executable if protocol == "classic" else kafka_kit.newer_python()
+    command = java_command("KafkaTransform") if library == "java" else [python, kit.HERE / "clients" / "kafka_transform.py"]
+    if protocol != "classic":
+        command = ["env", f"GROUP_PROTOCOL={protocol}", *command]
     with contextlib.ExitStack() as stack:
         application = Application(cluster, command, OUTPUTS, stack)
         application.run_until("commits of both workers", lambda: all(worker.commits for worker in application.workers))
@@ -179,6 +184,27 @@ def test_kills() -> None:
 def test_many_kills(library: str) -> None:
     """The totals are exact after four kills of workers, the kill of each node, and that of all nodes at once"""
     with kafka_cluster(3, settings=SETTINGS) as cluster, transforming(cluster, library) as application:
+        for round_number, nodes in enumerate([*([node] for node in cluster.nodes), cluster.nodes]):
+            kill_worker(application, round_number)
+            kill_node(cluster, application, nodes)
+
+
+@pytest.mark.limit(300)
+def test_consumer_protocol() -> None:
+    """With group.protocol=consumer, the totals are exact after the kill of a member, and that of the coordinator's node"""
+    with kafka_cluster(3, settings=CONSUMER_SETTINGS) as cluster, transforming(cluster, "librdkafka", "consumer") as application:
+        kill_worker(application, 0)
+        group = Api(cluster.nodes[0]).get("/kafka/groups/%2F/transform")
+        assert group["type"] == "consumer"
+        kill_node(cluster, application, [node for node in cluster.nodes if node.name == group["node"]])
+
+
+@pytest.mark.long
+@pytest.mark.limit(900)
+@pytest.mark.parametrize("library", ["librdkafka", "java"])
+def test_consumer_protocol_with_many_kills(library: str) -> None:
+    """With group.protocol=consumer, the totals are exact after four kills of members, the kill of each node, and that of all nodes"""
+    with kafka_cluster(3, settings=CONSUMER_SETTINGS) as cluster, transforming(cluster, library, "consumer") as application:
         for round_number, nodes in enumerate([*([node] for node in cluster.nodes), cluster.nodes]):
             kill_worker(application, round_number)
             kill_node(cluster, application, nodes)

@@ -19,7 +19,7 @@ from kafka_requests import GROUP_REFUSED, TOPIC_EXISTS, TOPIC_REFUSED, Connectio
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "releases"))
 import last_release  # noqa: E402
 
-METADATA, LIST_GROUPS, CONSUMER_GROUP_HEARTBEAT, SHARE_GROUP_HEARTBEAT = 3, 16, 68, 76
+METADATA, LIST_GROUPS, SHARE_GROUP_HEARTBEAT = 3, 16, 76
 UNSUPPORTED_VERSION, INVALID_REQUEST, SECURITY_DISABLED, UNKNOWN_TOPIC_ID = 35, 42, 54, 100
 HIGHEST_TIMESTAMP = -3
 
@@ -78,7 +78,7 @@ def add_limited_user(cluster, client, vhost="%2F"):
 
 
 def test_newer_requests() -> None:
-    """Sarama's Metadata is served, groups are listed by state and type, and the newer group protocols are refused"""
+    """Sarama's Metadata is served, groups are listed by state and type, and share groups are refused"""
     with kafka_cluster() as cluster, Connection(cluster.kafka) as client:
         assert (client.create("t", config={"compression.zstd.level": "-5"}), client.commit("t", "g")) == (0, 0)
         response = ask_raw(client, METADATA, 10, b"\2" + bytes(16) + compact("t") + bytes(4))
@@ -88,8 +88,7 @@ def test_newer_requests() -> None:
         for state, kind, is_listed in ("EMPTY", "Classic", True), ("Stable", "classic", False), ("Empty", "share", False):
             assert (listed in ask_raw(client, LIST_GROUPS, 5, b"\2" + compact(state) + b"\2" + compact(kind))) == is_listed
 
-        for key in CONSUMER_GROUP_HEARTBEAT, SHARE_GROUP_HEARTBEAT:
-            assert ask_raw(client, key, 1, compact("g"))[:2] == struct.pack(">h", UNSUPPORTED_VERSION)
+        assert ask_raw(client, SHARE_GROUP_HEARTBEAT, 1, compact("g"))[:2] == struct.pack(">h", UNSUPPORTED_VERSION)
 
 
 def test_topic_ids() -> None:

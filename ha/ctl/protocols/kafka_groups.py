@@ -15,7 +15,7 @@ def partitions(member: Found, _: str) -> list[str]:
 
 
 GROUP_DEFAULT = ["name", "state", "member_count", "lag", "topics"]
-GROUP = {name: columns.field() for name in (*GROUP_DEFAULT, "lag_seconds", "generation", "protocol", "protocol_type", "node")}
+GROUP = {name: columns.field() for name in (*GROUP_DEFAULT, "lag_seconds", "type", "generation", "protocol", "protocol_type", "node")}
 GROUP["topics"] = lambda group, _: list(group["topics"])
 OFFSET_DEFAULT = ["group", "topic", "partition", "offset", "end_offset", "lag", "member_id"]
 OFFSET = {name: columns.field() for name in (*OFFSET_DEFAULT, "lag_seconds", "stream", "metadata")}

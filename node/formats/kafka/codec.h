@@ -60,6 +60,7 @@ enum kafka_api_key {
     KAFKA_API_DESCRIBE_TRANSACTIONS = 65,
     KAFKA_API_LIST_TRANSACTIONS = 66,
     KAFKA_API_CONSUMER_GROUP_HEARTBEAT = 68,
+    KAFKA_API_CONSUMER_GROUP_DESCRIBE = 69,
     KAFKA_API_SHARE_GROUP_HEARTBEAT = 76,
     KAFKA_API_KEYS /* Every supported key is lower. */
 };
@@ -104,7 +105,8 @@ union kafka_request_body {
     struct kafka_describe_producers_request describe_producers;
     struct kafka_describe_transactions_request describe_transactions;
     struct kafka_list_transactions_request list_transactions;
-    struct slice refused_group; /* Only the group ID of the two newer heartbeats is decoded. */
+    struct kafka_consumer_heartbeat_request consumer_heartbeat;
+    struct slice refused_group; /* Only the group ID of ShareGroupHeartbeat is decoded. */
 };
 
 union kafka_response_body {
@@ -145,6 +147,7 @@ union kafka_response_body {
     struct kafka_describe_producers_response describe_producers;
     struct kafka_transactions_response describe_transactions;
     struct kafka_transactions_response list_transactions;
+    struct kafka_consumer_heartbeat_response consumer_heartbeat;
     struct kafka_refused_group_response refused_group;
 };
 

@@ -183,6 +183,8 @@ static LAYOUT(offset_commit_response,
 #define STRUCT struct kafka_offset_fetch_group
 static LAYOUT(offset_fetch_group,
     {STRING(group_id)},
+    {STRING(member_id), .from = 9, .is_nullable = true},
+    {INTEGER(member_epoch), .from = 9},
     {ARRAY(topics, kafka_layout_topic_partitions), .is_nullable = true});
 #undef STRUCT
 
@@ -302,6 +304,86 @@ static LAYOUT(offset_delete_response,
     {ARRAY(topics, kafka_layout_topic_errors)});
 #undef STRUCT
 
+#define STRUCT struct kafka_assigned_partitions
+static LAYOUT(assigned_partitions,
+    {TOPIC_ID(id)},
+    {INT32S(partitions)});
+static LAYOUT(described_partitions,
+    {TOPIC_ID(id)},
+    {STRING(name)},
+    {INT32S(partitions)});
+#undef STRUCT
+
+#define STRUCT struct kafka_consumer_heartbeat_request
+static LAYOUT(consumer_heartbeat_request,
+    {STRING(group_id)},
+    {STRING(member_id)},
+    {INTEGER(epoch)},
+    {STRING(instance_id), .is_nullable = true},
+    {STRING(rack), .is_nullable = true},
+    {INTEGER(rebalance_timeout_ms)},
+    {STRINGS(topics), .is_nullable = true},
+    {STRING(pattern), .from = 1, .is_nullable = true},
+    {STRING(assignor), .is_nullable = true},
+    {ARRAY(owned, assigned_partitions), .is_nullable = true});
+#undef STRUCT
+
+/* An assignment is a struct with one array, so a byte for its tagged fields follows that. */
+#define STRUCT struct kafka_consumer_heartbeat_response
+static LAYOUT(consumer_heartbeat_response,
+    {INTEGER(throttle_ms)},
+    {INTEGER(error)},
+    {STRING(error_message), .is_nullable = true},
+    {STRING(member_id), .is_nullable = true},
+    {INTEGER(epoch)},
+    {INTEGER(interval_ms)},
+    {UNUSED_BYTES(1), .otherwise = 1}, /* The assignment is not null. */
+    {ARRAY(assignment, assigned_partitions)},
+    {UNUSED_BYTES(1)});
+#undef STRUCT
+
+#define STRUCT struct kafka_describe_groups_request
+static LAYOUT(consumer_describe_request,
+    {STRINGS(groups)},
+    {BOOL(include_operations)});
+#undef STRUCT
+
+#define STRUCT struct kafka_described_member
+static LAYOUT(described_consumer,
+    {STRING(member_id)},
+    {STRING(instance_id), .is_nullable = true},
+    {STRING(rack), .is_nullable = true},
+    {INTEGER(epoch)},
+    {STRING(client_id)},
+    {STRING(client_host)},
+    {STRINGS(topics)},
+    {STRING(pattern), .is_nullable = true},
+    {ARRAY(assigned, described_partitions)},
+    {UNUSED_BYTES(1)},
+    {ARRAY(target, described_partitions)},
+    {UNUSED_BYTES(1)},
+    {INTEGER(type), .from = 1});
+#undef STRUCT
+
+#define STRUCT struct kafka_described_group
+static LAYOUT(described_consumer_group,
+    {INTEGER(error)},
+    {UNUSED_BYTES(1)}, /* A null error message. */
+    {STRING(group_id)},
+    {STRING(state)},
+    {INTEGER(epoch)},
+    {INTEGER(epoch)}, /* The target assignment is never behind the group. */
+    {STRING(protocol_name)},
+    {ARRAY(members, described_consumer)},
+    {INTEGER(authorized_operations)});
+#undef STRUCT
+
+#define STRUCT struct kafka_describe_groups_response
+static LAYOUT(consumer_describe_response,
+    {INTEGER(throttle_ms)},
+    {ARRAY(groups, described_consumer_group)});
+#undef STRUCT
+
 #define STRUCT struct kafka_refused_group_response
 static LAYOUT(refused_group_response,
     {INTEGER(throttle_ms)},
@@ -314,8 +396,8 @@ static LAYOUT(refused_group_response,
 /* clang-format on */
 
 const struct kafka_api kafka_group_apis[] = {
-    {KAFKA_API_OFFSET_COMMIT, 1, 8, 8, 8, "OffsetCommit", &offset_commit_request, &offset_commit_response},
-    {KAFKA_API_OFFSET_FETCH, 1, 8, 8, 6, "OffsetFetch", &offset_fetch_request, &offset_fetch_response},
+    {KAFKA_API_OFFSET_COMMIT, 1, 9, 9, 8, "OffsetCommit", &offset_commit_request, &offset_commit_response},
+    {KAFKA_API_OFFSET_FETCH, 1, 9, 9, 6, "OffsetFetch", &offset_fetch_request, &offset_fetch_response},
     {KAFKA_API_FIND_COORDINATOR, 0, 4, 4, 3, "FindCoordinator", &find_coordinator_request, &find_coordinator_response},
     {KAFKA_API_JOIN_GROUP, 0, 9, 9, 6, "JoinGroup", &join_group_request, &join_group_response},
     {KAFKA_API_HEARTBEAT, 0, 4, 4, 4, "Heartbeat", &heartbeat_request, &heartbeat_response},
@@ -325,8 +407,10 @@ const struct kafka_api kafka_group_apis[] = {
     {KAFKA_API_LIST_GROUPS, 0, 5, 5, 3, "ListGroups", &list_groups_request, &list_groups_response},
     {KAFKA_API_DELETE_GROUPS, 0, 2, 2, 2, "DeleteGroups", &delete_groups_request, &delete_groups_response},
     {KAFKA_API_OFFSET_DELETE, 0, 0, 0, 1, "OffsetDelete", &offset_delete_request, &offset_delete_response},
-    {KAFKA_API_CONSUMER_GROUP_HEARTBEAT, 0, 1, 1, 0, "ConsumerGroupHeartbeat", &kafka_layout_string,
-     &refused_group_response},
+    {KAFKA_API_CONSUMER_GROUP_HEARTBEAT, 0, 1, 1, 0, "ConsumerGroupHeartbeat", &consumer_heartbeat_request,
+     &consumer_heartbeat_response},
+    {KAFKA_API_CONSUMER_GROUP_DESCRIBE, 0, 1, 1, 0, "ConsumerGroupDescribe", &consumer_describe_request,
+     &consumer_describe_response},
     {KAFKA_API_SHARE_GROUP_HEARTBEAT, 0, 1, 1, 0, "ShareGroupHeartbeat", &kafka_layout_string, &refused_group_response},
     {0},
 };

@@ -158,6 +158,8 @@ struct kafka_offset_commit_response {
 struct kafka_offset_fetch_group {
     struct slice group_id;
     KAFKA_ARRAY(struct kafka_topic_partitions) topics; /* Null means all topics. */
+    struct slice member_id;                            /* From version 9. May be null. */
+    int32_t member_epoch;                              /* From version 9. */
 };
 
 struct kafka_offset_fetch_request {
@@ -191,6 +193,35 @@ struct kafka_offset_fetch_response {
     KAFKA_ARRAY(struct kafka_offset_fetch_group_result) groups; /* From version 8. */
 };
 
+struct kafka_assigned_partitions {
+    struct kafka_topic_id id;
+    struct slice name; /* Only in ConsumerGroupDescribe. */
+    kafka_int32s partitions;
+};
+typedef KAFKA_ARRAY(struct kafka_assigned_partitions) kafka_assigned_topics;
+
+/* From `rack` on, null or -1 means that a field has not changed. */
+struct kafka_consumer_heartbeat_request {
+    struct slice group_id, member_id;
+    int32_t epoch;
+    struct slice instance_id; /* May be null. */
+    struct slice rack;
+    int32_t rebalance_timeout_ms;
+    kafka_slices topics;
+    struct slice pattern; /* From version 1. */
+    struct slice assignor;
+    kafka_assigned_topics owned;
+};
+
+struct kafka_consumer_heartbeat_response {
+    int32_t throttle_ms;
+    int16_t error;
+    struct slice error_message, member_id; /* May be null. */
+    int32_t epoch, interval_ms;
+    kafka_assigned_topics assignment; /* The protocol allows null here, which the codec does not know. */
+};
+
+/* This request and its response also serve ConsumerGroupDescribe. */
 struct kafka_describe_groups_request {
     kafka_slices groups;
     bool include_operations; /* From version 3. */
@@ -203,6 +234,13 @@ struct kafka_described_member {
     struct slice client_host;
     struct slice metadata;
     struct slice assignment;
+
+    /* ConsumerGroupDescribe has these instead of the last two. */
+    struct slice rack, pattern; /* May be null. */
+    int32_t epoch;
+    kafka_slices topics;
+    kafka_assigned_topics assigned, target;
+    int8_t type; /* From version 1. 0 is the classic protocol, and 1 the consumer protocol. */
 };
 
 struct kafka_described_group {
@@ -211,6 +249,7 @@ struct kafka_described_group {
     struct slice state;
     struct slice protocol_type;
     struct slice protocol_name;
+    int32_t epoch; /* Only in ConsumerGroupDescribe. */
     KAFKA_ARRAY(struct kafka_described_member) members;
     int32_t authorized_operations; /* From version 3, otherwise KAFKA_OPERATIONS_OMITTED. */
 };
@@ -258,7 +297,7 @@ struct kafka_offset_delete_response {
     KAFKA_ARRAY(struct kafka_topic_errors) topics;
 };
 
-/* The response to ConsumerGroupHeartbeat and ShareGroupHeartbeat. */
+/* The response to ShareGroupHeartbeat. */
 struct kafka_refused_group_response {
     int32_t throttle_ms;
     int16_t error;

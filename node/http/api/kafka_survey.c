@@ -158,6 +158,7 @@ static void describe_group(struct survey *v, struct reader *r, const char *node)
     CHECK(kafka_group_summary_next(r, &summary));
     json_t *o = json_pack("{s:o, s:o}", "vhost", json_slice(reader_counted(r)), "name", json_slice(summary.name));
     json_put(o, "state", json_string(kafka_group_state_name(summary.state)));
+    json_put(o, "type", json_string(kafka_group_type_name(&summary)));
     json_put(o, "protocol_type", json_slice(summary.protocol_type));
     json_put(o, "protocol", json_slice(summary.protocol));
     json_put(o, "generation", json_number(reader_varint(r)));

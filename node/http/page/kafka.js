@@ -71,7 +71,7 @@ async function details(vhost, name, context) {
             card("Time lag", seconds(group.lag_seconds)),
             card("Members", count(group.member_count)),
         ),
-        facts({"Virtual host": vhost, State: groupState(group), Assignor: group.protocol, Generation: group.generation, Node: group.node}),
+        facts({"Virtual host": vhost, State: groupState(group), Protocol: group.type, Assignor: group.protocol, Generation: group.generation, Node: group.node}),
         h("h2", {}, "Members"),
         await pagedRows(`${place}/members`, group.members, "client_id", MEMBER_COLUMNS, context, "No members."),
         h("h2", {}, "Offsets"),

@@ -1,6 +1,9 @@
 #include "node/queue/machine/kafka_group_command.h"
 
 #include "node/queue/machine/kafka_transaction_command.h"
+#include "router/kafka_topic.h"
+
+enum { STATE_IS_INCREMENTAL = 0x80 };
 
 static struct slice read_at_most(struct reader *r, size_t max)
 {
@@ -45,6 +48,8 @@ static bool has_valid_arguments(const struct command_kafka_group *c)
         for (unsigned count = 1; kafka_group_pair_next(&r, &key, &value); count++)
             if (count > KAFKA_GROUP_PROTOCOLS_MAX || key.size > KAFKA_GROUP_NAME_MAX) return false;
         return !r.failed && c->member.size && c->session_timeout_ms && c->rebalance_timeout_ms;
+    case KAFKA_GROUP_OP_HEARTBEAT:
+        return !c->data.size || (c->member.size && c->session_timeout_ms && (c->generation || c->rebalance_timeout_ms));
     case KAFKA_GROUP_OP_SYNC:
     case KAFKA_GROUP_OP_LEAVE:
         while (kafka_group_pair_next(&r, &key, &value)) continue;
@@ -141,7 +146,7 @@ void kafka_group_summary_put(struct buf *b, const struct kafka_group_summary *su
 {
     buf_put_counted(b, summary->name);
     kafka_group_pair_put(b, summary->protocol_type, summary->protocol);
-    buf_put_u8(b, summary->state);
+    buf_put_u8(b, summary->state | (summary->is_incremental ? STATE_IS_INCREMENTAL : 0));
 }
 
 bool kafka_group_summary_next(struct reader *r, struct kafka_group_summary *summary)
@@ -150,14 +155,69 @@ bool kafka_group_summary_next(struct reader *r, struct kafka_group_summary *summ
     summary->name = read_at_most(r, KAFKA_GROUP_NAME_MAX);
     summary->protocol_type = read_at_most(r, KAFKA_GROUP_NAME_MAX);
     summary->protocol = read_at_most(r, KAFKA_GROUP_NAME_MAX);
-    summary->state = reader_u8(r);
-    if (summary->state > KAFKA_STATE_STABLE) reader_fail(r);
+    uint8_t state = reader_u8(r);
+    summary->state = state & ~STATE_IS_INCREMENTAL;
+    summary->is_incremental = state & STATE_IS_INCREMENTAL;
+    if (summary->state > (summary->is_incremental ? KAFKA_STATE_RECONCILING : KAFKA_STATE_STABLE)) reader_fail(r);
     return !r->failed;
+}
+
+void kafka_consumer_heartbeat_put(struct buf *b, const struct kafka_consumer_heartbeat *h)
+{
+    buf_put_varint(b, h->topology_index);
+    buf_put_counted(b, h->owned);
+    kafka_group_pair_put(b, h->request, h->assignor);
+    kafka_group_pair_put(b, h->classic_topics, h->topics);
+}
+
+bool kafka_consumer_heartbeat_decode(struct slice data, struct kafka_consumer_heartbeat *h)
+{
+    struct reader r = reader_of(data);
+    h->topology_index = reader_varint(&r);
+    h->owned = reader_counted(&r);
+    h->request = reader_counted(&r);
+    h->assignor = read_at_most(&r, KAFKA_GROUP_NAME_MAX);
+    h->classic_topics = reader_counted(&r);
+    h->topics = reader_counted(&r);
+    struct reader topics = reader_of(h->topics);
+    for (struct kafka_resolved_topic topic; kafka_resolved_topic_next(&topics, &topic);) continue;
+    return !r.failed && !reader_left(&r) && !topics.failed;
+}
+
+void kafka_resolved_topic_put(struct buf *b, const struct kafka_resolved_topic *topic)
+{
+    buf_put_counted(b, topic->name);
+    buf_put_varint(b, topic->stream);
+    buf_put_varint(b, topic->partitions);
+    buf_put_u8(b, topic->is_subscribed);
+}
+
+bool kafka_resolved_topic_next(struct reader *r, struct kafka_resolved_topic *topic)
+{
+    if (!reader_left(r)) return false;
+    topic->name = read_at_most(r, KAFKA_GROUP_NAME_MAX);
+    topic->stream = reader_varint(r);
+    topic->partitions = (uint32_t)reader_varint(r);
+    topic->is_subscribed = reader_u8(r);
+    if (!topic->name.size || topic->partitions > KAFKA_TOPIC_PARTITIONS_MAX) reader_fail(r);
+    return !r->failed;
+}
+
+void kafka_member_details_put(struct buf *b, const struct kafka_member_details *details)
+{
+    buf_put_varint(b, (uint32_t)details->epoch);
+    kafka_group_pair_put(b, details->request, details->target);
+}
+
+bool kafka_member_details_next(struct reader *r, struct kafka_member_details *details)
+{
+    details->epoch = (int32_t)reader_varint(r);
+    return kafka_group_pair_next(r, &details->request, &details->target);
 }
 
 const char *kafka_group_state_name(uint8_t state)
 {
-    static const char *const names[] = {"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"};
-    CHECK(state <= KAFKA_STATE_STABLE);
+    static const char *const names[] = {"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Reconciling"};
+    CHECK(state <= KAFKA_STATE_RECONCILING);
     return names[state];
 }

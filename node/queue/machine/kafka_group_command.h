@@ -16,6 +16,8 @@ enum kafka_group_op {
     KAFKA_GROUP_OP_JOIN = 1,
     /* The leader's `data` has pairs of a member ID and its assignment. The reply waits for that, and has the assignment. */
     KAFKA_GROUP_OP_SYNC,
+    /* With `data`, from feature level 16 on, it is a struct kafka_consumer_heartbeat. The generation is then the member's
+     * epoch, or 0 to join, or negative to leave. The reply has the new epoch and the member's assignment. */
     KAFKA_GROUP_OP_HEARTBEAT,
     /* `data` has pairs of a member ID and an instance ID. The reply's text has one byte with the error of each. */
     KAFKA_GROUP_OP_LEAVE,
@@ -59,6 +61,16 @@ enum {
     KAFKA_JOIN_CAN_SKIP = 4,    /* The client can lead without computing an assignment. From feature level 14 on. */
 };
 
+/* With this flag, KAFKA_GROUP_OP_DESCRIBE finds only groups of the consumer protocol. A counted list with a struct
+ * kafka_member_details for each member follows the summary, and the reply has the group's epoch. From feature level 16 on. */
+enum { KAFKA_DESCRIBE_DETAILS = 1 };
+
+enum { KAFKA_EPOCH_STEPS_AWAY = -2 }; /* A static member stops, and keeps its partitions for its successor. */
+
+#define KAFKA_CONSUMER_TYPE "consumer"
+#define KAFKA_ASSIGNOR_UNIFORM "uniform"
+#define KAFKA_ASSIGNOR_RANGE "range"
+
 /* These have the values of Kafka's error codes. */
 enum consumer_group_error {
     CONSUMER_GROUP_OK = 0,
@@ -74,9 +86,20 @@ enum consumer_group_error {
     CONSUMER_GROUP_FULL = 81,
     CONSUMER_GROUP_FENCED = 82,
     CONSUMER_GROUP_SUBSCRIBED = 86,
+    CONSUMER_GROUP_FENCED_EPOCH = 110,
+    CONSUMER_GROUP_UNRELEASED_INSTANCE = 111,
+    CONSUMER_GROUP_STALE_EPOCH = 113,
+    /* This is not Kafka's. The text is a pair of the member's stored `request` and the group's `classic_topics`. */
+    CONSUMER_GROUP_NEEDS_TOPICS = 1000,
 };
 
-enum kafka_group_state { KAFKA_STATE_EMPTY, KAFKA_STATE_PREPARING, KAFKA_STATE_COMPLETING, KAFKA_STATE_STABLE };
+enum kafka_group_state {
+    KAFKA_STATE_EMPTY,
+    KAFKA_STATE_PREPARING,
+    KAFKA_STATE_COMPLETING,
+    KAFKA_STATE_STABLE,
+    KAFKA_STATE_RECONCILING, /* With the consumer protocol, some partitions have not reached their targets. */
+};
 
 /* The bounds are replicated behaviour. Those of a vhost apply in each Raft group. */
 enum {
@@ -130,7 +153,32 @@ struct kafka_group_member {
 
 struct kafka_group_summary {
     struct slice name, protocol_type, protocol;
-    uint8_t state; /* enum kafka_group_state */
+    uint8_t state;       /* enum kafka_group_state */
+    bool is_incremental; /* It uses the consumer protocol. */
+};
+
+/* The state machine knows no topics. It asks for them when the sender's topology differs from that of the member's last
+ * lookup, and the sender repeats the command with the last four fields. */
+struct kafka_consumer_heartbeat {
+    uint64_t topology_index;     /* 0 if the subscription may have changed */
+    struct slice owned;          /* as an assignment (formats/kafka/assignment.h), or empty if it is unchanged */
+    struct slice request;        /* what the client subscribes to, which only sessions read */
+    struct slice assignor;       /* may be empty */
+    struct slice classic_topics; /* the counted names that the group's classic members subscribe to */
+    struct slice topics;         /* a struct kafka_resolved_topic for each topic of `request` and `classic_topics` */
+};
+
+struct kafka_resolved_topic {
+    struct slice name;
+    uint64_t stream;     /* of partition 0 */
+    uint32_t partitions; /* 0: It does not exist. */
+    bool is_subscribed;  /* by the sender */
+};
+
+struct kafka_member_details {
+    int32_t epoch;
+    struct slice request; /* empty for a member of the classic protocol */
+    struct slice target;  /* as an assignment */
 };
 
 /* The reply code of a backend that has not sent the command, because too many like it are in progress. */
@@ -154,13 +202,21 @@ void command_kafka_group_encode(struct chunk_writer *w, const struct command_kaf
 /* Returns false if the payload or its list is malformed, or beyond a bound. */
 bool command_kafka_group_decode(struct slice payload, struct command_kafka_group *c);
 
+void kafka_consumer_heartbeat_put(struct buf *b, const struct kafka_consumer_heartbeat *h);
+/* Returns false if the data is malformed. */
+bool kafka_consumer_heartbeat_decode(struct slice data, struct kafka_consumer_heartbeat *h);
+
 /* These append one item of a list. */
+void kafka_resolved_topic_put(struct buf *b, const struct kafka_resolved_topic *topic);
+void kafka_member_details_put(struct buf *b, const struct kafka_member_details *details);
 void kafka_group_pair_put(struct buf *b, struct slice key, struct slice value);
 void kafka_group_offset_put(struct buf *b, const struct kafka_group_offset *offset);
 void kafka_group_member_put(struct buf *b, const struct kafka_group_member *member);
 void kafka_group_summary_put(struct buf *b, const struct kafka_group_summary *summary);
 
 /* These read one item. They return false at the end, and if `r` fails. */
+bool kafka_resolved_topic_next(struct reader *r, struct kafka_resolved_topic *topic);
+bool kafka_member_details_next(struct reader *r, struct kafka_member_details *details);
 bool kafka_group_pair_next(struct reader *r, struct slice *key, struct slice *value);
 bool kafka_group_offset_next(struct reader *r, struct kafka_group_offset *offset);
 bool kafka_group_member_next(struct reader *r, struct kafka_group_member *member);
@@ -168,5 +224,11 @@ bool kafka_group_summary_next(struct reader *r, struct kafka_group_summary *summ
 
 /* Returns Kafka's name of a state, such as "Stable". */
 const char *kafka_group_state_name(uint8_t state);
+
+/* Returns Kafka's name of the protocol that a group uses. */
+static inline const char *kafka_group_type_name(const struct kafka_group_summary *summary)
+{
+    return summary->is_incremental ? "consumer" : "classic";
+}
 
 #endif

@@ -1,42 +1,11 @@
 /* A member of a consumer group. Under load, it also leaves, crashes, falls silent, and commits under old identities. */
 #include <inttypes.h>
 
+#include "node/formats/kafka/assignment.h"
+#include "tests/sim/kafka/member.h"
 #include "tests/sim/kafka/reads.h"
 
-enum {
-    SESSION_TIMEOUT_MS = 1500,
-    REBALANCE_TIMEOUT_MS = 1000,
-    HEARTBEAT_GAP_MS = 200,
-    COMMIT_GAP_MS = 100,
-    OLD_COMMIT_GAP_MS = 500,
-    FETCH_GAP_MS = 10,
-    MEMBER_ID_BYTES = 256
-};
-
-enum member_step { JOINING, SYNCING, READING_OFFSETS, CONSUMING };
-
-struct sim_member {
-    struct kafka_client c;
-    struct group_model *group;
-    const char *instance_id; /* NULL for a dynamic member */
-    char id[MEMBER_ID_BYTES], name[sizeof "static-4294967295"];
-    enum member_step step;
-    const struct member_identity *identity;
-    /* For the leader: the members of its generation. Those beyond the last partition get nothing. */
-    char peers[SIM_PARTITIONS_MAX][MEMBER_ID_BYTES];
-    unsigned peer_count;
-    unsigned assigned; /* one bit for each partition */
-    int64_t positions[SIM_PARTITIONS_MAX], committed[SIM_PARTITIONS_MAX];
-    struct sent_commit *commit;
-    bool is_own_commit;
-    unsigned mishap_gap_ms;
-    uint64_t heartbeat_ms, commit_ms, old_commit_ms, mishap_ms;
-};
-
-static struct slice nullable(const char *text)
-{
-    return text ? slice_str(text) : (struct slice){0};
-}
+enum { COMMIT_GAP_MS = 100, OLD_COMMIT_GAP_MS = 500, FETCH_GAP_MS = 10 };
 
 static void copy_id(char *to, struct slice id)
 {
@@ -44,23 +13,33 @@ static void copy_id(char *to, struct slice id)
     snprintf(to, MEMBER_ID_BYTES, "%.*s", (int)id.size, (const char *)id.data);
 }
 
+void member_rejoin(struct sim_member *m)
+{
+    m->step = JOINING;
+    m->assigned = m->revoked = 0;
+    m->epoch = 0;
+    m->membership++;
+}
+
+/* An application may come back with the other protocol. */
 static void forget_id(struct sim_member *m)
 {
     m->id[0] = 0;
-    m->step = JOINING;
+    member_rejoin(m);
+    if (m->group->mixes_protocols) m->uses_consumer_protocol = random_percent(m->c.s->random, 60);
 }
 
 static bool demands_rejoin(int error)
 {
     return error == KAFKA_REBALANCE_IN_PROGRESS || error == KAFKA_ILLEGAL_GENERATION ||
-           error == KAFKA_UNKNOWN_MEMBER_ID || error == KAFKA_FENCED_INSTANCE_ID;
+           error == KAFKA_UNKNOWN_MEMBER_ID || error == KAFKA_FENCED_INSTANCE_ID || error == KAFKA_FENCED_MEMBER_EPOCH;
 }
 
 static bool accept_result(struct sim_member *m, int error)
 {
     if (!demands_rejoin(error)) return kafka_client_accept(&m->c, error);
     KAFKA_TRACE(&m->c, "rejoins after error %d", error);
-    m->step = JOINING;
+    member_rejoin(m);
     if (error == KAFKA_UNKNOWN_MEMBER_ID || error == KAFKA_FENCED_INSTANCE_ID) forget_id(m);
     return false;
 }
@@ -72,10 +51,10 @@ static void join(struct sim_member *m)
     static const char subscription[] = "\0\0\0\0\0\1\0\6" SIM_TOPIC "\0\0\0\0";
     struct kafka_join_group_protocol protocol = {slice_str("swarm"), slice_of(subscription, sizeof subscription - 1)};
     struct kafka_join_group_request request = {.group_id = slice_str(m->group->name),
-                                               .session_timeout_ms = SESSION_TIMEOUT_MS,
+                                               .session_timeout_ms = SIM_SESSION_TIMEOUT_MS,
                                                .rebalance_timeout_ms = REBALANCE_TIMEOUT_MS,
                                                .member_id = slice_str(m->id),
-                                               .instance_id = nullable(m->instance_id),
+                                               .instance_id = member_nullable(m->instance_id),
                                                .protocol_type = slice_str("consumer"),
                                                .protocols = {&protocol, 1}};
     kafka_client_send(&m->c, KAFKA_API_JOIN_GROUP, m->instance_id ? 5 : 0, &request);
@@ -102,48 +81,64 @@ static void on_joined(struct sim_member *m, uint64_t sent_ms, const struct kafka
     m->c.k->counters[COUNT_JOINS]++;
 }
 
-/* An assignment is opaque to the broker. Here it has the generation and one bit for each partition. */
+/* The generation follows each assignment. */
 static void sync_group(struct sim_member *m)
 {
-    uint32_t shares[SIM_PARTITIONS_MAX][2] = {0}, generation = (uint32_t)m->identity->generation;
+    struct kafka_consumer_writer shares[SIM_PARTITIONS_MAX] = {0};
+    uint32_t generation = (uint32_t)m->identity->generation;
     struct kafka_sync_group_assignment assignments[SIM_PARTITIONS_MAX];
     for (unsigned i = 0; i < m->peer_count; i++) {
-        shares[i][0] = generation;
         for (unsigned p = (i + generation) % m->peer_count; p < m->c.k->partition_count; p += m->peer_count)
-            shares[i][1] |= 1u << p;
-        assignments[i] =
-            (struct kafka_sync_group_assignment){slice_str(m->peers[i]), slice_of(shares[i], sizeof shares[i])};
+            kafka_consumer_writer_add_partition(&shares[i], slice_str(SIM_TOPIC), p);
+        kafka_consumer_writer_finish(&shares[i]);
+        buf_put_le32(&shares[i].bytes, generation);
+        assignments[i] = (struct kafka_sync_group_assignment){slice_str(m->peers[i]), buf_slice(&shares[i].bytes)};
     }
     struct kafka_sync_group_request request = {slice_str(m->group->name),
                                                m->identity->generation,
                                                slice_str(m->id),
-                                               nullable(m->instance_id),
+                                               member_nullable(m->instance_id),
                                                {assignments, m->peer_count}};
     kafka_client_send(&m->c, KAFKA_API_SYNC_GROUP, m->instance_id ? 3 : 0, &request);
+    for (unsigned i = 0; i < m->peer_count; i++) buf_close(&shares[i].bytes);
 }
 
 static void on_synced(struct sim_member *m, const struct kafka_sync_group_response *response)
 {
     if (!accept_result(m, response->error)) return;
-    m->assigned = 0;
+    unsigned partitions = 0;
     m->step = READING_OFFSETS;
     if (!response->assignment.size) return;
-    struct reader r = reader_of(response->assignment);
-    kafka_client_expect(&m->c, (int32_t)reader_le32(&r) == m->identity->generation, "another generation's assignment");
-    m->assigned = reader_le32(&r);
+    struct kafka_assignment a = kafka_assignment_open(response->assignment);
+    while (kafka_assignment_next(&a)) partitions |= 1u << a.partition;
+    reader_be32(&a.rest);
+    if (m->group->mixes_protocols && !reader_left(&a.rest)) m->c.k->counters[COUNT_MIXED_SYNCS]++;
+    else kafka_client_expect(&m->c, (int32_t)reader_le32(&a.rest) == m->identity->generation, "another generation's assignment");
+    member_take(m, partitions);
 }
 
 static void heartbeat(struct sim_member *m)
 {
     struct kafka_heartbeat_request request = {slice_str(m->group->name), m->identity->generation, slice_str(m->id),
-                                              nullable(m->instance_id)};
+                                              member_nullable(m->instance_id)};
     kafka_client_send(&m->c, KAFKA_API_HEARTBEAT, m->instance_id ? 3 : 0, &request);
     m->heartbeat_ms = swarm_soon_ms(m->c.s, HEARTBEAT_GAP_MS);
 }
 
+static void on_heartbeat(struct sim_member *m, const struct sent_request *request, int error)
+{
+    if (!error || error == KAFKA_REBALANCE_IN_PROGRESS) member_confirm(m, request);
+    accept_result(m, error);
+}
+
 static void leave(struct sim_member *m)
 {
-    struct kafka_leave_group_member self = {slice_str(m->id), nullable(m->instance_id)};
+    if (m->uses_consumer_protocol) {
+        member_send_leave(m);
+        if (m->instance_id || random_percent(m->c.s->random, 50)) forget_id(m);
+        return;
+    }
+    struct kafka_leave_group_member self = {slice_str(m->id), member_nullable(m->instance_id)};
     struct kafka_leave_group_request request = {slice_str(m->group->name), self.member_id, {&self, 1}};
     kafka_client_send(&m->c, KAFKA_API_LEAVE_GROUP, m->instance_id ? 3 : 0, &request);
     forget_id(m);
@@ -161,8 +156,8 @@ static void suffer_mishap(struct sim_member *m)
     m->mishap_ms = swarm_soon_ms(s, m->mishap_gap_ms);
     if (random_percent(s->random, 30)) leave(m);
     else if (random_percent(s->random, 40)) forget_id(m);
-    else if (random_percent(s->random, 40)) m->step = JOINING;
-    else m->c.resume_ms = swarm_soon_ms(s, SESSION_TIMEOUT_MS);
+    else if (random_percent(s->random, 40)) member_rejoin(m);
+    else m->c.resume_ms = swarm_soon_ms(s, SIM_SESSION_TIMEOUT_MS);
 }
 
 /* --- Committing --- */
@@ -178,7 +173,7 @@ static void commit(struct sim_member *m, const struct member_identity *identity,
     struct kafka_offset_commit_request request = {.group_id = slice_str(m->group->name),
                                                   .generation = identity->generation,
                                                   .member_id = buf_slice(&identity->member_id),
-                                                  .instance_id = nullable(identity->instance_id),
+                                                  .instance_id = member_nullable(identity->instance_id),
                                                   .retention_ms = NONE,
                                                   .topics = {&topic, 1}};
     KAFKA_TRACE(&m->c, "makes commit %s of %s in generation %d: offset %" PRId64 " of partition %u", number,
@@ -214,7 +209,7 @@ static void on_committed(struct sim_member *m, const struct kafka_offset_commit_
     int error = response->topics.items->partitions.items->error;
     KAFKA_TRACE(&m->c, "has error %d for commit %u", error, m->commit->number);
     /* Such a plan gives the nodes almost no memory, so a group may be unable to store its first offset. */
-    if (error == KAFKA_INVALID_COMMIT_OFFSET_SIZE && plan_has_small_steps(&m->c.s->plan)) {
+    if ((error == KAFKA_INVALID_COMMIT_OFFSET_SIZE && plan_has_small_steps(&m->c.s->plan)) || error == KAFKA_STALE_MEMBER_EPOCH) {
         group_model_note_outcome(m->group, m->commit, false);
         return;
     }
@@ -235,11 +230,11 @@ static void act(struct kafka_client *c)
     if (!c->k->has_topic) return;
     CHECK(m->identity || m->step == JOINING);
     if (has_load && m->identity && now_ms >= m->old_commit_ms) commit_as_old_member(m);
-    else if (m->step == JOINING) join(m);
+    else if (m->step == JOINING) (m->uses_consumer_protocol ? member_send_heartbeat : join)(m);
     else if (has_load && now_ms >= m->mishap_ms) suffer_mishap(m);
     else if (m->step == SYNCING) sync_group(m);
     else if (m->step == READING_OFFSETS) reads_fetch_offsets(c, m->group);
-    else if (now_ms >= m->heartbeat_ms) heartbeat(m);
+    else if (now_ms >= m->heartbeat_ms) (m->uses_consumer_protocol ? member_send_heartbeat : heartbeat)(m);
     else if (now_ms >= m->commit_ms) commit_position(m);
     else if (m->assigned) reads_fetch(c, m->assigned, m->positions);
 }
@@ -251,7 +246,8 @@ static void receive(struct kafka_client *c, const struct sent_request *request, 
     if (key == KAFKA_API_FETCH) c->resume_ms = swarm_soon_ms(c->s, FETCH_GAP_MS);
     if (key == KAFKA_API_JOIN_GROUP) on_joined(m, request->sent_ms, &body->join_group);
     else if (key == KAFKA_API_SYNC_GROUP) on_synced(m, &body->sync_group);
-    else if (key == KAFKA_API_HEARTBEAT) accept_result(m, body->heartbeat.error);
+    else if (key == KAFKA_API_HEARTBEAT) on_heartbeat(m, request, body->heartbeat.error);
+    else if (key == KAFKA_API_CONSUMER_GROUP_HEARTBEAT) member_on_heartbeat(m, request, &body->consumer_heartbeat);
     else if (key == KAFKA_API_LEAVE_GROUP) on_left(m, &body->leave_group);
     else if (key == KAFKA_API_OFFSET_COMMIT) on_committed(m, &body->offset_commit);
     else if (key == KAFKA_API_FETCH) reads_on_fetched(c, request, &body->fetch, m->positions);
@@ -265,7 +261,7 @@ static void receive(struct kafka_client *c, const struct sent_request *request, 
 /* Its positions may lie beyond the cut, so it continues from the committed offsets. */
 static void note_fork(struct kafka_client *c)
 {
-    ((struct sim_member *)c)->step = JOINING;
+    member_rejoin((struct sim_member *)c);
 }
 
 static const char *unfinished(const struct kafka_client *c)
@@ -297,4 +293,6 @@ void workload_add_member(struct workload *k, struct group_model *group)
     m->mishap_gap_ms = (unsigned)DRAW(k->s->random, 1500, 6000, 20000);
     m->mishap_ms = swarm_soon_ms(k->s, m->mishap_gap_ms);
     m->c.timeout_ms += REBALANCE_TIMEOUT_MS;
+    m->prefers_ranges = group->mixes_protocols && random_percent(k->s->random, 30);
+    forget_id(m);
 }

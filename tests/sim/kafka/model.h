@@ -180,7 +180,7 @@ bool record_may_be_committed(const struct sent_record *record);
 
 /* --- model_groups.c --- */
 
-/* The result of a successful JoinGroup. */
+/* The result of a successful JoinGroup, or a new epoch from ConsumerGroupHeartbeat. */
 struct member_identity {
     struct buf member_id;
     const char *instance_id; /* NULL for a dynamic member. Equal IDs have the same address. */
@@ -203,6 +203,7 @@ struct sent_commit {
 struct group_model {
     struct swarm *s;
     const char *name;
+    bool mixes_protocols; /* Members have epochs of their own, so the order of generations says nothing. */
     struct member_identity *identities; /* newest first */
     struct sent_commit *commits;        /* newest first */
 };

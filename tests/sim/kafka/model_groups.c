@@ -30,7 +30,8 @@ const struct member_identity *group_model_note_join(struct group_model *g, struc
     for (struct member_identity *old = g->identities; old; old = old->previous) {
         bool is_replaced =
             instance_id && old->instance_id == instance_id && !slice_equal(buf_slice(&old->member_id), member_id);
-        if (old->joined_ms <= sent_ms && (old->generation < generation || is_replaced)) mark_stale(g, old);
+        bool is_outdated = !g->mixes_protocols && old->generation < generation;
+        if (old->joined_ms <= sent_ms && (is_outdated || is_replaced)) mark_stale(g, old);
     }
     struct member_identity *identity = mem_alloc(sizeof *identity);
     *identity = (struct member_identity){.instance_id = instance_id,
@@ -85,7 +86,7 @@ void group_model_note_offset(struct group_model *g, unsigned partition, int64_t 
     for (const struct sent_commit *other = g->commits; other; other = other->previous) {
         if (other == found || other->partition != partition || other->applied_ms >= sent_ms) continue;
         if (!found) report(g, other->number, "is lost");
-        else if (other->sent_ms > found->applied_ms || other->generation > found->generation)
+        else if (other->sent_ms > found->applied_ms || (!g->mixes_protocols && other->generation > found->generation))
             report(g, other->number, "was replaced by an older one");
     }
 }

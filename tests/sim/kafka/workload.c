@@ -8,7 +8,7 @@
 #include "tests/sim/kafka/topic.h"
 #include "tests/sim/swarm/admin.h"
 
-enum { AUDITORS = 2 };
+enum { AUDITORS = 2, MIXING_SEEDS = 4 /* In one of so many, members also use the consumer protocol. */ };
 
 /* The first auditor reads committed records, and the second reads all. */
 static void add_transactions(struct workload *k)
@@ -31,6 +31,7 @@ struct workload *workload_create(struct swarm *s)
                                           .anonymous_password = "guest",
                                           .default_partitions = 1,
                                           .request_size_max = 1 << 20,
+                                          .consumer_session_timeout_ms = SIM_SESSION_TIMEOUT_MS,
                                           .initial_rebalance_delay_ms = (uint32_t)DRAW(s->random, 0, 300)};
     k->partition_count = 1 + (unsigned)random_below(s->random, SIM_PARTITIONS_MAX);
     k->group_count = 1 + (unsigned)random_below(s->random, SIM_CONSUMER_GROUPS_MAX);
@@ -39,7 +40,8 @@ struct workload *workload_create(struct swarm *s)
     topic_draw(k);
     if (k->log.cleanup.compacts && random_percent(s->random, k->log.cleanup.by_header ? 80 : 35))
         k->publisher = amqp_publisher_create(k);
-    for (unsigned i = 0; i < k->group_count; i++) k->groups[i] = (struct group_model){.s = s, .name = i ? "g1" : "g0"};
+    bool mixes_protocols = s->w->options.seed % MIXING_SEEDS == MIXING_SEEDS - 1;
+    for (unsigned i = 0; i < k->group_count; i++) k->groups[i] = (struct group_model){s, i ? "g1" : "g0", mixes_protocols};
     for (unsigned i = 0; i < AUDITORS; i++) workload_add_auditor(k);
     for (int64_t i = DRAW(s->random, 1, 2, 3); i; i--)
         workload_add_producer(k, i == 1 || random_percent(s->random, 50));
@@ -171,6 +173,9 @@ void workload_summarize(const struct workload *k, char *text, size_t text_size)
         [COUNT_DELETIONS] = "deletions",
         [COUNT_JOINS] = "joins",
         [COUNT_SKIPPED_ASSIGNMENTS] = "assignments skipped",
+        [COUNT_GRANTS] = "partitions granted",
+        [COUNT_REVOCATIONS] = "revoked",
+        [COUNT_MIXED_SYNCS] = "classic members assigned by the broker",
         [COUNT_COMMITS] = "commits",
         [COUNT_STALE_COMMITS] = "stale commits refused",
         [COUNT_OFFSET_READS] = "commits read",

@@ -29,11 +29,15 @@ public class KafkaTransform {
         settings.put("transactional.id", arguments[1]);
         settings.put("transaction.timeout.ms", "300000");
         settings.put("group.id", "transform");
-        settings.put("group.instance.id", arguments[1]);
         settings.put("isolation.level", "read_committed");
         settings.put("auto.offset.reset", "earliest");
         settings.put("enable.auto.commit", "false");
-        settings.put("heartbeat.interval.ms", "500");
+        if (System.getenv("GROUP_PROTOCOL") != null) {
+            settings.put("group.protocol", System.getenv("GROUP_PROTOCOL"));
+        } else {
+            settings.put("group.instance.id", arguments[1]);
+            settings.put("heartbeat.interval.ms", "500");
+        }
         settings.put("max.poll.records", "20");
         var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
         var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());

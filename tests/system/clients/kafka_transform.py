@@ -1,10 +1,11 @@
 #!/usr/bin/python3
 """The consume-transform-produce loop of test_kafka_exactly_once.py with librdkafka. That file describes what it does.
 
-kafka_transform.py ADDRESS NAME
+[GROUP_PROTOCOL=consumer] kafka_transform.py ADDRESS NAME
 """
 
 import itertools
+import os
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -52,11 +53,16 @@ def main(address: str, name: str) -> None:
     common = {"bootstrap.servers": address, "reconnect.backoff.max.ms": 500}
     producer = Producer({**common, "transactional.id": name, "transaction.timeout.ms": 300_000, "socket.timeout.ms": 5000,
                          "request.timeout.ms": 5000})
-    consumer = Consumer({**common, "group.id": "transform", "group.instance.id": name, "auto.offset.reset": "earliest",
-                         "enable.auto.commit": False, "heartbeat.interval.ms": 500, "fetch.wait.max.ms": 100})
+    protocol = os.environ.get("GROUP_PROTOCOL")
+    membership = {"group.protocol": protocol} if protocol else {"group.instance.id": name, "heartbeat.interval.ms": 500}
+    consumer = Consumer({**common, **membership, "group.id": "transform", "auto.offset.reset": "earliest", "enable.auto.commit": False,
+                         "fetch.wait.max.ms": 100})
     batch: list[Any] = []
+
+    def drop_revoked(_: Any, revoked: list[Any]) -> None:
+        batch[:] = [record for record in batch if all(record.partition() != one.partition for one in revoked)]
     retry(producer.init_transactions)
-    consumer.subscribe(["orders"], on_revoke=lambda *_: batch.clear())
+    consumer.subscribe(["orders"], on_revoke=drop_revoked)
     for number in itertools.count(1):
         while len(batch) < BATCH_MAX:
             record = consumer.poll(0.01 if batch else 1)

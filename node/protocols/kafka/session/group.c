@@ -54,6 +54,7 @@ static void destroy_work(void *state)
     struct kafka_group_work *w = state;
     buf_close(&w->data);
     buf_close(&w->listed);
+    kafka_topic_lookup_close(w->lookup);
 }
 
 static struct kafka_group_work *work_of(struct kafka_session *s, struct kafka_request *r)
@@ -207,14 +208,12 @@ static enum kafka_progress find_coordinator(struct kafka_session *s, struct kafk
     return KAFKA_AGAIN;
 }
 
-/* --- Newer group protocols --- */
+/* --- Share groups --- */
 
 /* If such a request were not advertised, librdkafka would silently keep looking for another coordinator. */
 static enum kafka_progress refuse_protocol(struct kafka_session *s, struct kafka_request *r)
 {
-    const char *reason = r->key == KAFKA_API_SHARE_GROUP_HEARTBEAT
-                             ? "Warren does not support share groups; use a consumer group"
-                             : "Warren supports only group.protocol=classic";
+    const char *reason = "Warren does not support share groups; use a consumer group";
     struct kafka_refused_group_response response = {.error = KAFKA_UNSUPPORTED_VERSION,
                                                     .error_message = slice_str(reason)};
     return kafka_respond(s, r, &response);
@@ -226,8 +225,9 @@ static const struct kafka_route routes[] = {
     {KAFKA_API_LEAVE_GROUP, kafka_leave_group},         {KAFKA_API_OFFSET_COMMIT, kafka_offset_commit},
     {KAFKA_API_OFFSET_FETCH, kafka_offset_fetch},       {KAFKA_API_OFFSET_DELETE, kafka_offset_delete},
     {KAFKA_API_DESCRIBE_GROUPS, kafka_describe_groups}, {KAFKA_API_LIST_GROUPS, kafka_list_groups},
-    {KAFKA_API_DELETE_GROUPS, kafka_delete_groups},     {KAFKA_API_CONSUMER_GROUP_HEARTBEAT, refuse_protocol},
+    {KAFKA_API_DELETE_GROUPS, kafka_delete_groups},     {KAFKA_API_CONSUMER_GROUP_HEARTBEAT, kafka_consumer_heartbeat},
     {KAFKA_API_SHARE_GROUP_HEARTBEAT, refuse_protocol}, {KAFKA_API_TXN_OFFSET_COMMIT, kafka_txn_offset_commit},
+    {KAFKA_API_CONSUMER_GROUP_DESCRIBE, kafka_describe_groups},
     {0},
 };
 

@@ -37,6 +37,7 @@ struct kafka_group_work {
     uint32_t resolved;
     uint64_t last_stream; /* the highest ID that this node knew before it resolved them */
     struct buf listed;    /* group_admin.c */
+    struct kafka_topic_lookup *lookup; /* group_heartbeat.c; may be NULL */
     uint32_t open_checks; /* group_streams.c: the queries without a reply */
     uint64_t check_until_ms;
     union kafka_response_body response;
@@ -76,7 +77,24 @@ static inline struct slice kafka_null_if_empty(struct slice text)
 /* Returns the number of items in a list of struct kafka_group_member. */
 uint32_t kafka_group_count_members(struct reader list);
 
-kafka_handler kafka_join_group, kafka_sync_group, kafka_heartbeat, kafka_leave_group;
+/* Sets the command's client ID and host. */
+void kafka_group_name_client(struct kafka_group_work *w);
+/* Returns a random ID for the command's member. */
+struct slice kafka_group_new_member_id(struct kafka_group_work *w);
+
+/* What a member of the consumer protocol has asked for. Each part may be empty. */
+struct kafka_consumer_request {
+    struct slice assignor, rack, pattern;
+    struct slice names; /* counted topics */
+};
+
+/* Decodes the `request` of a struct kafka_consumer_heartbeat, and borrows from it. */
+struct kafka_consumer_request kafka_consumer_request_of(struct slice stored);
+/* Lists the partitions of an assignment that the Raft group has written, without those of deleted topics. */
+void kafka_group_list_assignment(struct kafka_group_work *w, struct slice assignment, kafka_assigned_topics *topics);
+void kafka_topic_lookup_close(struct kafka_topic_lookup *l);
+
+kafka_handler kafka_join_group, kafka_sync_group, kafka_heartbeat, kafka_leave_group, kafka_consumer_heartbeat;
 kafka_handler kafka_offset_commit, kafka_txn_offset_commit, kafka_offset_fetch, kafka_offset_delete;
 kafka_handler kafka_describe_groups, kafka_list_groups, kafka_delete_groups;
 

@@ -1,6 +1,8 @@
-/* DescribeGroups, DeleteGroups and ListGroups, which take one round for each consumer group or Raft group. */
+/* DescribeGroups, ConsumerGroupDescribe, DeleteGroups and ListGroups, which take one round for each consumer group or Raft
+ * group. */
 #include <strings.h>
 
+#include "node/formats/kafka/assignment.h"
 #include "node/protocols/kafka/session/brokers.h"
 #include "node/protocols/kafka/session/group.h"
 #include "router/replicas.h"
@@ -15,7 +17,7 @@ static enum kafka_progress end_round(struct kafka_group_work *w, uint32_t rounds
     return w->round + 1 < rounds ? kafka_group_repeat(w) : kafka_group_respond(w);
 }
 
-/* --- DescribeGroups --- */
+/* --- DescribeGroups and ConsumerGroupDescribe --- */
 
 static void begin_describe(struct kafka_group_work *w)
 {
@@ -25,6 +27,10 @@ static void begin_describe(struct kafka_group_work *w)
     w->response.describe_groups.groups.items[w->round] =
         (struct kafka_described_group){.group_id = w->command.name, .authorized_operations = KAFKA_OPERATIONS_OMITTED};
     if (w->round && w->request->arena.size > KAFKA_GROUP_RESULTS_BYTES_MAX) w->error = KAFKA_NOT_COORDINATOR;
+    if (w->request->key != KAFKA_API_CONSUMER_GROUP_DESCRIBE) return;
+    w->command.flags = KAFKA_DESCRIBE_DETAILS;
+    /* After this error, clients use DescribeGroups. */
+    if (topology_level(access_topology(&w->session->principal)) < LEVEL_OF_VERSION_1_3) w->error = KAFKA_GROUP_ID_NOT_FOUND;
 }
 
 static enum kafka_progress find_operations(struct kafka_group_work *w)
@@ -38,22 +44,50 @@ static enum kafka_progress find_operations(struct kafka_group_work *w)
     return KAFKA_DONE;
 }
 
+static void describe_details(struct kafka_group_work *w, const struct kafka_member_details *details,
+                             struct kafka_described_member *member)
+{
+    struct kafka_consumer_request request = kafka_consumer_request_of(details->request);
+    struct buf names = {0};
+    member->type = (int8_t)(details->request.size != 0);
+    member->epoch = details->epoch;
+    member->rack = kafka_null_if_empty(request.rack);
+    member->pattern = kafka_null_if_empty(request.pattern);
+    for (struct reader r = reader_of(request.names); reader_left(&r);)
+        buf_put(&names, (struct slice[]){reader_counted(&r)}, sizeof(struct slice));
+    for (struct kafka_subscription s = kafka_subscription_open(member->metadata); !member->type && kafka_subscription_next(&s);)
+        buf_put(&names, &s.topic, sizeof s.topic);
+    KAFKA_ALLOC(&w->request->arena, member->topics, names.size / sizeof(struct slice));
+    if (names.size) memcpy(member->topics.items, names.data, names.size);
+    buf_close(&names);
+    kafka_group_list_assignment(w, member->assignment, &member->assigned);
+    kafka_group_list_assignment(w, details->target, &member->target);
+}
+
 static enum kafka_progress finish_describe(struct kafka_group_work *w)
 {
     struct kafka_described_group *group = &w->response.describe_groups.groups.items[w->round];
     struct kafka_group_summary summary;
     struct kafka_group_member m;
-    if (w->error == KAFKA_GROUP_ID_NOT_FOUND) group->state = slice_str("Dead");
+    struct kafka_member_details details;
+    bool has_details = w->command.flags & KAFKA_DESCRIBE_DETAILS;
+    if (w->error == KAFKA_GROUP_ID_NOT_FOUND && !has_details) group->state = slice_str("Dead");
     else group->error = w->error;
     if (kafka_group_summary_next(&w->reply, &summary)) {
+        /* The clients of the older request may know only the classic states. */
+        if (summary.state == KAFKA_STATE_RECONCILING && !has_details) summary.state = KAFKA_STATE_COMPLETING;
         group->state = slice_str(kafka_group_state_name(summary.state));
+        group->epoch = w->generation;
         group->protocol_type = summary.protocol_type;
         group->protocol_name = summary.protocol;
     }
+    struct reader more = reader_of(has_details ? reader_counted(&w->reply) : (struct slice){0});
     KAFKA_ALLOC(&w->request->arena, group->members, kafka_group_count_members(w->reply));
-    for (uint32_t i = 0; kafka_group_member_next(&w->reply, &m); i++)
+    for (uint32_t i = 0; kafka_group_member_next(&w->reply, &m); i++) {
         group->members.items[i] = (struct kafka_described_member){
             m.id, kafka_null_if_empty(m.instance), m.client_id, m.host, m.metadata, m.assignment};
+        if (kafka_member_details_next(&more, &details)) describe_details(w, &details, &group->members.items[i]);
+    }
     return end_round(w, w->response.describe_groups.groups.count);
 }
 
@@ -110,7 +144,8 @@ static void list_if_wanted(struct kafka_group_work *w, const struct kafka_group_
 {
     const struct kafka_list_groups_request *request = &w->request->body.list_groups;
     struct kafka_listed_group group = {summary->name, summary->protocol_type,
-                                       slice_str(kafka_group_state_name(summary->state)), slice_str("classic")};
+                                       slice_str(kafka_group_state_name(summary->state)),
+                                       slice_str(kafka_group_type_name(summary))};
     if (passes_filter(&request->states, group.state) && passes_filter(&request->types, group.type))
         buf_put(&w->listed, &group, sizeof group);
 }

@@ -21,7 +21,7 @@ static void address_member(struct kafka_group_work *w, uint8_t op, struct slice 
 
 /* Assignors order members by their IDs, so the prefix is the same as in Kafka. The random rest does not repeat even after
  * a restore. */
-static struct slice new_member_id(struct kafka_group_work *w)
+struct slice kafka_group_new_member_id(struct kafka_group_work *w)
 {
     const struct backend *backend = w->session->backend;
     struct slice prefix = w->command.instance.size ? w->command.instance : w->command.client_id;
@@ -36,11 +36,17 @@ static struct slice new_member_id(struct kafka_group_work *w)
                               id.middle[3], id.last);
 }
 
+void kafka_group_name_client(struct kafka_group_work *w)
+{
+    struct slice host = access_host_of(w->session->principal.peer);
+    w->command.client_id = kafka_arena_copy(&w->request->arena, buf_slice(&w->session->client_id));
+    w->command.host = kafka_arena_printf(&w->request->arena, "/%.*s", (int)host.size, (const char *)host.data);
+}
+
 static void begin_join(struct kafka_group_work *w)
 {
     const struct kafka_join_group_request *request = &w->request->body.join_group;
     struct command_kafka_group *c = &w->command;
-    struct slice host = access_host_of(w->session->principal.peer);
     if (request->session_timeout_ms < SESSION_TIMEOUT_MIN_MS || request->session_timeout_ms > SESSION_TIMEOUT_MAX_MS)
         w->error = KAFKA_INVALID_SESSION_TIMEOUT;
     address_member(w, KAFKA_GROUP_OP_JOIN, request->group_id, request->member_id, request->instance_id);
@@ -48,13 +54,12 @@ static void begin_join(struct kafka_group_work *w)
     c->rebalance_timeout_ms =
         request->rebalance_timeout_ms > 0 ? (uint32_t)request->rebalance_timeout_ms : c->session_timeout_ms;
     c->initial_delay_ms = w->session->settings->initial_rebalance_delay_ms;
-    c->client_id = kafka_arena_copy(&w->request->arena, buf_slice(&w->session->client_id));
-    c->host = kafka_arena_printf(&w->request->arena, "/%.*s", (int)host.size, (const char *)host.data);
+    kafka_group_name_client(w);
     c->protocol_type = request->protocol_type;
     for (uint32_t i = 0; i < request->protocols.count; i++)
         kafka_group_pair_put(&w->data, request->protocols.items[i].name, request->protocols.items[i].metadata);
     if (c->member.size) return;
-    c->member = new_member_id(w);
+    c->member = kafka_group_new_member_id(w);
     c->flags = KAFKA_JOIN_IS_NEW | (w->request->version >= JOIN_VERSION_WITH_CONFIRMED_ID ? KAFKA_JOIN_CONFIRMS_ID : 0);
     if (w->request->version >= JOIN_VERSION_WITH_SKIP) c->flags |= KAFKA_JOIN_CAN_SKIP;
 }

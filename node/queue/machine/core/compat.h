@@ -137,6 +137,8 @@ enum machine_change {
 
     /* The offsets of a Kafka group do not expire after seven days. */
     SINCE_LASTING_OFFSETS = MACHINE_VERSION_1_3,
+    /* Kafka groups can use the consumer protocol (KIP-848). */
+    SINCE_CONSUMER_PROTOCOL = MACHINE_VERSION_1_3,
     /* A schedule of the default exchange knows the queues for which it has messages. */
     SINCE_SCHEDULED_TARGETS = MACHINE_VERSION_1_3,
     /* A half message is parked after the default number of status checks. */

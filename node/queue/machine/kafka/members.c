@@ -1,22 +1,22 @@
 /* The operations by which members join a group, get their assignments, stay in it and leave it. */
-#include "node/queue/machine/kafka/private.h"
+#include "node/queue/machine/kafka/ownership.h"
 
 static struct kafka_member *find_in(const struct sorted_set *set, struct slice id)
 {
     return (struct kafka_member *)sorted_set_find(set, id);
 }
 
-static struct kafka_member *find_static(const struct kafka_group *g, struct slice instance)
+struct kafka_member *kafka_member_find_static(const struct kafka_group *g, struct slice instance)
 {
     struct slice *key = sorted_set_find(&g->instances, instance);
     return key ? LIST_ITEM(key, struct kafka_member, instance) : NULL;
 }
 
-static enum consumer_group_error identify(const struct kafka_group *g, struct slice id, struct slice instance,
-                                          struct kafka_member **member)
+enum consumer_group_error kafka_member_identify(const struct kafka_group *g, struct slice id, struct slice instance,
+                                                struct kafka_member **member)
 {
     if (!g) return CONSUMER_GROUP_UNKNOWN_MEMBER;
-    *member = instance.size ? find_static(g, instance) : find_in(&g->members, id);
+    *member = instance.size ? kafka_member_find_static(g, instance) : find_in(&g->members, id);
     if (!*member) return CONSUMER_GROUP_UNKNOWN_MEMBER;
     return slice_equal((*member)->id, id) ? CONSUMER_GROUP_OK : CONSUMER_GROUP_FENCED;
 }
@@ -24,9 +24,16 @@ static enum consumer_group_error identify(const struct kafka_group *g, struct sl
 enum consumer_group_error kafka_member_authenticate(const struct kafka_call *call, struct kafka_member **member)
 {
     const struct command_kafka_group *c = call->command;
-    enum consumer_group_error error = identify(call->group, c->member, c->instance, member);
+    enum consumer_group_error error = kafka_member_identify(call->group, c->member, c->instance, member);
     if (error) return error;
-    if (c->generation != call->group->generation) return CONSUMER_GROUP_STALE_GENERATION;
+    if (call->group->is_incremental && kafka_group_op_commits(c->op)) {
+        bool is_plain = c->op == KAFKA_GROUP_OP_COMMIT;
+        if (kafka_member_may_commit(call, *member, is_plain ? c->data : call->step.items)) return CONSUMER_GROUP_OK;
+        return is_plain && (*member)->request.size ? CONSUMER_GROUP_STALE_EPOCH : CONSUMER_GROUP_STALE_GENERATION;
+    }
+    int32_t generation = (*member)->epoch ? (*member)->epoch : call->group->generation;
+    if ((*member)->request.size) return CONSUMER_GROUP_UNKNOWN_MEMBER;
+    if (c->generation != generation) return CONSUMER_GROUP_STALE_GENERATION;
     kafka_member_heard(call, *member);
     return CONSUMER_GROUP_OK;
 }
@@ -40,24 +47,25 @@ static enum consumer_group_error find_former(const struct kafka_call *call, stru
     const struct kafka_group *g = call->group;
     struct kafka_member *invited = find_in(&g->invited, c->member);
     if (c->flags & KAFKA_JOIN_IS_NEW) {
-        *former = find_static(g, c->instance);
+        *former = kafka_member_find_static(g, c->instance);
         return invited || find_in(&g->members, c->member) ? CONSUMER_GROUP_UNKNOWN_MEMBER : CONSUMER_GROUP_OK;
     }
     *former = invited;
-    return invited && !c->instance.size ? CONSUMER_GROUP_OK : identify(g, c->member, c->instance, former);
+    return invited && !c->instance.size ? CONSUMER_GROUP_OK : kafka_member_identify(g, c->member, c->instance, former);
 }
 
 static bool has_common_protocol(const struct kafka_call *call, const struct kafka_member *former)
 {
     const struct command_kafka_group *c = call->command;
     if (call->group->member_count && !slice_equal(c->protocol_type, call->group->protocol_type)) return false;
-    if (former && slice_equal(former->protocols, c->data)) return true;
+    if (former && !former->request.size && slice_equal(former->protocols, c->data)) return true;
     return kafka_group_supports_any(call->group, c->data, former);
 }
 
-static bool has_room(const struct kafka_group *g, const struct kafka_member *former, struct kafka_group_member fields)
+bool kafka_group_has_room(const struct kafka_group *g, const struct kafka_member *former, struct kafka_group_member fields,
+                          int64_t growth)
 {
-    int64_t growth = kafka_member_bytes(fields);
+    growth += kafka_member_bytes(fields);
     if (former) growth -= kafka_member_bytes(kafka_member_fields(former)) - (int64_t)former->assignment.size;
     bool is_member = former && former->protocols.size;
     return (is_member || g->member_count < KAFKA_GROUP_MEMBERS_MAX) && kafka_group_fits(g, KAFKA_OF_MEMBERS, growth);
@@ -85,6 +93,7 @@ static void add_member(const struct kafka_call *call, const struct kafka_group_m
     struct kafka_member *member = kafka_member_create(g, fields);
     start_session(call, member);
     kafka_text_set(&g->protocol_type, call->command->protocol_type);
+    g->is_incremental = false;
     if (!g->leader) g->leader = member;
     if (g->state == KAFKA_STATE_EMPTY || g->delayed_ms) {
         g->delayed_ms = call->machine->now_ms + call->command->initial_delay_ms;
@@ -95,9 +104,9 @@ static void add_member(const struct kafka_call *call, const struct kafka_group_m
 
 static void update_member(const struct kafka_call *call, struct kafka_member *member)
 {
-    kafka_member_set(call->group, &member->client_id, call->command->client_id);
-    kafka_member_set(call->group, &member->host, call->command->host);
-    kafka_member_set(call->group, &member->protocols, call->command->data);
+    const struct command_kafka_group *c = call->command;
+    kafka_member_rename(call->group, member, &(struct kafka_group_member){c->member, .client_id = c->client_id, c->host});
+    kafka_member_set(call->group, &member->protocols, c->data);
     start_session(call, member);
 }
 
@@ -124,12 +133,10 @@ static void replace_static(const struct kafka_call *call, struct kafka_member *m
 {
     struct kafka_group *g = call->group;
     struct buf leader = {0};
+    CHECK(member);
     bool skips = member == g->leader && (call->command->flags & KAFKA_JOIN_CAN_SKIP);
     if (g->leader && !skips) buf_set(&leader, g->leader->id);
     kafka_member_release(call, member, CONSUMER_GROUP_FENCED, (struct slice){0});
-    kafka_set_remove(&g->members, member->id);
-    kafka_member_set(g, &member->id, call->command->member);
-    sorted_set_add(&g->members, &member->id);
     update_member(call, member);
     if (g->state == KAFKA_STATE_STABLE && slice_equal(kafka_group_vote(g), g->protocol)) {
         kafka_member_wait(call, member);
@@ -138,6 +145,17 @@ static void replace_static(const struct kafka_call *call, struct kafka_member *m
         await_generation(call, member);
     }
     buf_close(&leader);
+}
+
+/* The broker assigns the partitions, so the member need not wait for the others. */
+static int join_incremental(struct kafka_call *call, struct kafka_member *member, const struct kafka_group_member *fields,
+                            struct buf *text)
+{
+    if (!member) member = kafka_member_create(call->group, fields);
+    update_member(call, member);
+    if (kafka_classic_join(call, member, text)) return CONSUMER_GROUP_OK;
+    await_generation(call, member);
+    return KAFKA_REPLIES_ITSELF;
 }
 
 int kafka_op_join(struct kafka_call *call, struct buf *text)
@@ -152,20 +170,20 @@ int kafka_op_join(struct kafka_call *call, struct buf *text)
     enum consumer_group_error error = find_former(call, &former);
     if (error) return (int)error;
     if (!has_common_protocol(call, former)) return CONSUMER_GROUP_INCONSISTENT_PROTOCOL;
-    if (!has_room(call->group, former, fields)) return CONSUMER_GROUP_FULL;
+    if (!kafka_group_has_room(call->group, former, fields, 0)) return CONSUMER_GROUP_FULL;
     if (is_new && !c->instance.size && (c->flags & KAFKA_JOIN_CONFIRMS_ID)) {
         start_session(call, kafka_member_create(call->group, &(struct kafka_group_member){.id = c->member}));
         buf_put_counted(text, c->member);
         return CONSUMER_GROUP_MEMBER_ID_REQUIRED;
     }
-    if (!former || !former->protocols.size) {
-        if (former) kafka_member_destroy(call->group, former);
-        add_member(call, &fields);
-    } else if (is_new) {
-        replace_static(call, former);
-    } else {
-        rejoin(call, former);
+    if (former && !former->protocols.size) {
+        kafka_member_destroy(call->group, former);
+        former = NULL;
     }
+    if (call->group->is_incremental && call->group->member_count) return join_incremental(call, former, &fields, text);
+    if (!former) add_member(call, &fields);
+    else if (is_new) replace_static(call, former);
+    else rejoin(call, former);
     return KAFKA_REPLIES_ITSELF;
 }
 
@@ -192,7 +210,8 @@ int kafka_op_sync(struct kafka_call *call, struct buf *text)
     enum consumer_group_error error = kafka_member_authenticate(call, &member);
     if (error) return (int)error;
     if (g->state == KAFKA_STATE_PREPARING) return CONSUMER_GROUP_REBALANCING;
-    if (g->state == KAFKA_STATE_STABLE) {
+    if (g->is_incremental) kafka_classic_sync(call, member);
+    if (g->is_incremental || g->state == KAFKA_STATE_STABLE) {
         buf_put_slice(text, member->assignment);
         return CONSUMER_GROUP_OK;
     }
@@ -205,17 +224,20 @@ int kafka_op_sync(struct kafka_call *call, struct buf *text)
 
 int kafka_op_heartbeat(struct kafka_call *call, struct buf *text)
 {
-    (void)text;
     struct kafka_member *member;
+    if (call->command->data.size) return kafka_op_consumer_heartbeat(call, text);
     enum consumer_group_error error = kafka_member_authenticate(call, &member);
-    return !error && call->group->state == KAFKA_STATE_PREPARING ? CONSUMER_GROUP_REBALANCING : (int)error;
+    if (error) return (int)error;
+    const struct kafka_group *g = call->group;
+    bool must_join = g->is_incremental ? kafka_member_watch(call, member) : g->state == KAFKA_STATE_PREPARING;
+    return must_join ? CONSUMER_GROUP_REBALANCING : CONSUMER_GROUP_OK;
 }
 
 /* An administrator names a static member by its instance ID alone. */
 static enum consumer_group_error remove_member(const struct kafka_call *call, struct slice id, struct slice instance)
 {
     struct kafka_member *member = call->group ? find_in(&call->group->invited, id) : NULL;
-    enum consumer_group_error error = member ? CONSUMER_GROUP_OK : identify(call->group, id, instance, &member);
+    enum consumer_group_error error = member ? CONSUMER_GROUP_OK : kafka_member_identify(call->group, id, instance, &member);
     if (error && (error != CONSUMER_GROUP_FENCED || id.size)) return error;
     bool was_member = member->protocols.size;
     kafka_member_release(call, member, CONSUMER_GROUP_UNKNOWN_MEMBER, (struct slice){0});

@@ -1,4 +1,5 @@
 /* A group's committed offsets. */
+#include "node/formats/kafka/assignment.h"
 #include "node/queue/machine/kafka/kafka.h"
 #include "node/queue/machine/kafka/private.h"
 #include "node/queue/machine/strict_limit.h"
@@ -176,19 +177,14 @@ int kafka_op_fetch(struct kafka_call *call, struct buf *text)
 
 /* --- Deleting --- */
 
-/* Every version of a consumer's metadata begins with the version and the topics. Returns false if one is malformed. */
+/* Returns false if a subscription is malformed. */
 static bool collect_subscriptions(const struct kafka_group *g, struct map_str *topics)
 {
     KAFKA_FOR(kafka_member, member, &g->members) {
-        struct reader protocols = reader_of(member->protocols);
-        reader_counted(&protocols);
-        struct reader r = reader_of(reader_counted(&protocols));
-        reader_be16(&r);
-        for (uint32_t count = reader_be32(&r); count && !r.failed; count--) {
-            struct slice topic = reader_bytes(&r, reader_be16(&r));
-            if (topic.size) map_str_set(topics, topic, member);
-        }
-        if (r.failed) return false;
+        struct kafka_subscription s = kafka_subscription_open(kafka_member_preference(member).metadata);
+        while (kafka_subscription_next(&s))
+            if (s.topic.size) map_str_set(topics, s.topic, member);
+        if (s.rest.failed) return false;
     }
     return true;
 }

@@ -81,6 +81,7 @@ static void apply_read(struct kafka_call *call, struct port_base *port, struct b
     struct effect *e = effects_add(call->effects, EFFECT_REPLY, port->id);
     e->number = call->caller.number;
     e->result.kafka_group.error = (uint64_t)error;
+    e->result.kafka_group.generation = (uint64_t)call->epoch;
     e->text = copy;
 }
 
@@ -148,7 +149,10 @@ static void for_each_group(struct queue_machine *m, void (*visit)(const struct k
 
 static void restart_timeouts(const struct kafka_call *call)
 {
-    KAFKA_FOR(kafka_member, member, &call->group->members) kafka_member_heard(call, member);
+    KAFKA_FOR(kafka_member, member, &call->group->members) {
+        if (member->revoke_by_ms) member->revoke_by_ms = call->machine->now_ms + member->rebalance_timeout_ms;
+        kafka_member_heard(call, member);
+    }
     KAFKA_FOR(kafka_member, member, &call->group->invited) kafka_member_heard(call, member);
     if (call->group->deadline_ms) kafka_rebalance_restart_deadline(call);
 }

@@ -32,6 +32,19 @@ struct kafka_member {
     uint64_t expires_ms;         /* It does not apply while the member is waiting. */
     struct kafka_caller waiting; /* its JOIN while the group is preparing, or its SYNC while that is completing */
     bool knows_id;
+
+    /* For the consumer protocol (ownership.h). */
+    struct slice request;  /* of struct kafka_consumer_heartbeat. It is empty for a member of the classic protocol. */
+    struct slice target;   /* in the form of `assignment` */
+    int32_t epoch;         /* Unless it is 0, it takes the place of the group's generation. */
+    int32_t first_epoch;   /* Older ones belong to an earlier membership. */
+    uint64_t topology_index; /* of the last lookup of its topics, or 0 */
+    uint64_t revoke_by_ms; /* Unless it is 0, the member expires then at the latest. */
+    uint32_t rank;         /* its position among the members */
+    bool is_away;          /* A static member has stopped. */
+    bool awaits_sync;      /* A classic member has joined. */
+    bool is_subscriber;    /* This and `load` are valid only while the assignor runs. */
+    uint32_t load;
 };
 
 struct kafka_offset {
@@ -43,7 +56,9 @@ struct kafka_group {
     struct slice name, protocol_type, protocol;
     struct kafka_vhost *vhost;
     uint8_t state;
+    bool is_incremental; /* It uses the consumer protocol, and `generation` is the highest epoch of any member. */
     int32_t generation;
+    struct sorted_set topics; /* whose partitions the broker assigns (ownership.h) */
     struct sorted_set members;
     struct sorted_set instances; /* kafka_member.instance of the static members */
     struct sorted_set invited;   /* Clients that were given an ID to join with. They have no protocols. */
@@ -89,6 +104,7 @@ struct kafka_call {
     struct kafka_group *group; /* NULL: it does not exist. */
     const struct command_kafka_group *command;
     struct kafka_caller caller;
+    int32_t epoch;                      /* Unless it is 0, the reply has it instead of the group's generation. */
     struct kafka_transaction_step step; /* the data of an operation that concerns a transaction */
 };
 
@@ -129,11 +145,25 @@ struct kafka_member *kafka_member_create(struct kafka_group *g, const struct kaf
 struct sorted_cursor kafka_member_destroy(struct kafka_group *g, struct kafka_member *member);
 /* Changes one of a member's slices. */
 void kafka_member_set(struct kafka_group *g, struct slice *field, struct slice value);
+/* Gives a member the ID, client ID and host in `from`. The ID must be its own or unused. */
+void kafka_member_rename(struct kafka_group *g, struct kafka_member *member, const struct kafka_group_member *from);
 /* Returns the member in the form that kafka_member_create() takes. */
 struct kafka_group_member kafka_member_fields(const struct kafka_member *member);
 int64_t kafka_member_bytes(struct kafka_group_member fields);
 /* Returns whether the member supports the protocol. `metadata` may be NULL. */
 bool kafka_member_supports(const struct kafka_member *member, struct slice protocol, struct slice *metadata);
+
+struct kafka_protocol {
+    struct slice name, metadata;
+};
+
+/* Returns a member's first protocol. */
+struct kafka_protocol kafka_member_preference(const struct kafka_member *member);
+
+static inline int32_t kafka_next_generation(const struct kafka_group *g)
+{
+    return (g->generation % INT32_MAX) + 1;
+}
 
 /* --- rebalance.c --- */
 
@@ -148,13 +178,14 @@ void kafka_member_release(const struct kafka_call *call, struct kafka_member *me
                           struct slice text);
 /* Replies to its waiting JOIN with the current generation. */
 void kafka_member_welcome(const struct kafka_call *call, struct kafka_member *member, struct slice leader);
-/* Returns whether all members but `except`, which may be NULL, support the protocol. */
+/* Returns whether all classic members but `except`, which may be NULL, support the protocol. */
 bool kafka_group_supports(const struct kafka_group *g, struct slice protocol, const struct kafka_member *except);
 /* The same for at least one protocol of a list. */
 bool kafka_group_supports_any(const struct kafka_group *g, struct slice protocols, const struct kafka_member *except);
 /* Returns the common protocol that most members prefer. */
 struct slice kafka_group_vote(const struct kafka_group *g);
-/* Asks all members to join again, unless they have been asked. Call kafka_rebalance_advance() afterwards. */
+/* Asks all members to join again, unless they have been asked. Call kafka_rebalance_advance() afterwards. With the
+ * consumer protocol, it chooses new targets instead. */
 void kafka_rebalance_begin(const struct kafka_call *call);
 /* Starts the next generation if all members have joined, or the time is up. */
 void kafka_rebalance_advance(const struct kafka_call *call);
@@ -171,7 +202,15 @@ enum { KAFKA_REPLIES_ITSELF = -1 };
 kafka_operation kafka_op_join, kafka_op_sync, kafka_op_heartbeat, kafka_op_leave;
 kafka_operation kafka_op_commit, kafka_op_delete_offsets, kafka_op_fetch, kafka_op_describe, kafka_op_list;
 
-/* Finds the command's member. Returns an error unless that belongs to the current generation. */
+/* These return NULL or an error if there is no such member. The instance ID counts unless it is empty. */
+struct kafka_member *kafka_member_find_static(const struct kafka_group *g, struct slice instance);
+enum consumer_group_error kafka_member_identify(const struct kafka_group *g, struct slice id, struct slice instance,
+                                                struct kafka_member **member);
+/* Returns whether `fields` and `growth` more bytes may take the place of `former`, which may be NULL. */
+bool kafka_group_has_room(const struct kafka_group *g, const struct kafka_member *former, struct kafka_group_member fields,
+                          int64_t growth);
+/* Finds the command's member. Returns an error unless that belongs to the current generation, or the command commits
+ * offsets that the member may commit. */
 enum consumer_group_error kafka_member_authenticate(const struct kafka_call *call, struct kafka_member **member);
 struct kafka_offset *kafka_offset_find(const struct kafka_group *g, const struct kafka_group_offset *value);
 /* Returns an error unless the command's group has room for the offsets. Creates the group if necessary. */
@@ -183,6 +222,27 @@ void kafka_offset_store(struct queue_machine *m, struct kafka_group *g, const st
 struct sorted_cursor kafka_offset_destroy(struct queue_machine *m, struct kafka_group *g, struct kafka_offset *offset);
 int64_t kafka_offset_bytes(const struct kafka_group_offset *value);
 void kafka_offsets_forget_streams(struct queue_machine *m, struct slice ids);
+
+/* --- The consumer protocol: consumer_heartbeat.c, classic_members.c and ownership.c --- */
+
+kafka_operation kafka_op_consumer_heartbeat;
+/* Chooses new targets after a change of members. Returns false if no member of the consumer protocol is left. */
+bool kafka_group_reassign(const struct kafka_call *call);
+void kafka_group_forget_topics(struct kafka_group *g);
+/* Takes all partitions and targets from a member that is about to be destroyed. */
+void kafka_member_disown(struct kafka_group *g, const struct kafka_member *member);
+/* Returns whether the command's generation entitles the member to commit these offsets. */
+bool kafka_member_may_commit(const struct kafka_call *call, const struct kafka_member *member, struct slice offsets);
+
+/* Appends the counted names of the topics that the classic members subscribe to. */
+void kafka_classic_list_topics(const struct kafka_group *g, struct buf *names);
+/* Returns why a classic group cannot change to the consumer protocol at present. */
+enum consumer_group_error kafka_classic_check_upgrade(const struct kafka_group *g);
+/* Changes it, and makes its members the owners of their partitions. The topics must have been recorded. */
+void kafka_classic_upgrade(struct kafka_group *g);
+/* Writes the reply to the JOIN of a stored member. Returns false if the group has become a classic one instead. */
+bool kafka_classic_join(struct kafka_call *call, struct kafka_member *member, struct buf *text);
+void kafka_classic_sync(const struct kafka_call *call, struct kafka_member *member);
 
 /* --- pending_offsets.c --- */
 

@@ -8,7 +8,7 @@ static void reply_to(const struct kafka_call *call, struct kafka_caller caller, 
                      struct slice text)
 {
     struct port_base *port = port_table_find(&call->machine->ports, caller.port);
-    uint64_t generation = call->group ? (uint64_t)call->group->generation : 0;
+    uint64_t generation = (uint64_t)(call->epoch || !call->group ? call->epoch : call->group->generation);
     if (port && port->reply_number < caller.number)
         port_table_reply(port, caller.number, REPLY_OK, REPLY_RESULT(.kafka_group = {error, generation}), text,
                          call->effects);
@@ -22,6 +22,7 @@ void kafka_reply(const struct kafka_call *call, enum consumer_group_error error,
 void kafka_member_heard(const struct kafka_call *call, struct kafka_member *member)
 {
     member->expires_ms = call->machine->now_ms + member->session_timeout_ms;
+    if (member->revoke_by_ms && member->revoke_by_ms < member->expires_ms) member->expires_ms = member->revoke_by_ms;
     kafka_group_wake(call->machine, call->group, member->expires_ms);
 }
 
@@ -66,7 +67,7 @@ void kafka_member_welcome(const struct kafka_call *call, struct kafka_member *me
 bool kafka_group_supports(const struct kafka_group *g, struct slice protocol, const struct kafka_member *except)
 {
     KAFKA_FOR(kafka_member, member, &g->members) {
-        if (member != except && !kafka_member_supports(member, protocol, NULL)) return false;
+        if (member != except && !member->request.size && !kafka_member_supports(member, protocol, NULL)) return false;
     }
     return true;
 }
@@ -119,7 +120,7 @@ void kafka_rebalance_restart_deadline(const struct kafka_call *call)
 void kafka_rebalance_begin(const struct kafka_call *call)
 {
     struct kafka_group *g = call->group;
-    if (g->state == KAFKA_STATE_PREPARING) return;
+    if (g->state == KAFKA_STATE_PREPARING || (g->is_incremental && kafka_group_reassign(call))) return;
     KAFKA_FOR(kafka_member, member, &g->members) {
         kafka_member_release(call, member, CONSUMER_GROUP_REBALANCING, (struct slice){0});
         kafka_member_set(g, &member->assignment, (struct slice){0});
@@ -143,7 +144,7 @@ static void remove_absent_members(const struct kafka_call *call)
 static void start_generation(const struct kafka_call *call)
 {
     struct kafka_group *g = call->group;
-    g->generation = g->generation % INT32_MAX + 1;
+    g->generation = kafka_next_generation(g);
     g->state = g->member_count ? KAFKA_STATE_COMPLETING : KAFKA_STATE_EMPTY;
     g->deadline_ms = 0;
     if (!g->member_count) {
@@ -153,6 +154,7 @@ static void start_generation(const struct kafka_call *call)
     }
     KAFKA_FOR(kafka_member, member, &g->members) {
         if (!g->leader || !g->leader->waiting.port) g->leader = member;
+        member->epoch = member->first_epoch = 0;
     }
     CHECK(g->leader->waiting.port);
     kafka_text_set(&g->protocol, kafka_group_vote(g));

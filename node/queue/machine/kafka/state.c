@@ -95,6 +95,7 @@ struct kafka_group *kafka_group_create(struct queue_machine *m, struct slice vho
 void kafka_group_destroy(struct queue_machine *m, struct kafka_group *g)
 {
     CHECK(!sorted_set_last(&g->pending));
+    kafka_group_forget_topics(g);
     KAFKA_FOR(kafka_member, member, &g->members) member_at = kafka_member_destroy(g, member);
     KAFKA_FOR(kafka_member, member, &g->invited) member_at = kafka_member_destroy(g, member);
     KAFKA_FOR(kafka_offset, offset, &g->offsets) offset_at = kafka_offset_destroy(m, g, offset);
@@ -180,12 +181,32 @@ struct sorted_cursor kafka_member_destroy(struct kafka_group *g, struct kafka_me
     struct sorted_cursor next = kafka_set_remove(member->protocols.size ? &g->members : &g->invited, member->id);
     if (member->instance.size) kafka_set_remove(&g->instances, member->instance);
     if (g->leader == member) g->leader = NULL;
+    kafka_member_disown(g, member);
+    kafka_member_set(g, &member->request, (struct slice){0});
+    kafka_member_set(g, &member->target, (struct slice){0});
     g->member_count -= member->protocols.size != 0;
     g->waiting_count -= member->waiting.port != 0;
     kafka_group_account(g, KAFKA_OF_MEMBERS, -KAFKA_MEMBER_OVERHEAD);
     set_fields(g, member, &(struct kafka_group_member){0});
     mem_free(member);
     return next;
+}
+
+void kafka_member_rename(struct kafka_group *g, struct kafka_member *member, const struct kafka_group_member *from)
+{
+    kafka_set_remove(&g->members, member->id);
+    kafka_member_set(g, &member->id, from->id);
+    sorted_set_add(&g->members, &member->id);
+    kafka_member_set(g, &member->client_id, from->client_id);
+    kafka_member_set(g, &member->host, from->host);
+}
+
+struct kafka_protocol kafka_member_preference(const struct kafka_member *member)
+{
+    struct kafka_protocol first = {0};
+    struct reader r = reader_of(member->protocols);
+    kafka_group_pair_next(&r, &first.name, &first.metadata);
+    return first;
 }
 
 struct kafka_group_member kafka_member_fields(const struct kafka_member *member)
