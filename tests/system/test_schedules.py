@@ -1,5 +1,6 @@
 """Schedules publish a message by an interval or a cron expression, and each occurrence once."""
 
+import json
 import time
 
 import kit
@@ -128,6 +129,29 @@ def test_definitions_and_permissions():
         kit.wait_for("the import", lambda: sorted(message["to_exchange"] for message in listed(api).values()) == ["amq.topic", "later"])
 
 
+def test_quota_and_bounds():
+    """Occurrences wait while the vhost is full; an exchange refuses recurring messages beyond its bound, but still replaces one"""
+    with stomp_kit.stomp_cluster() as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node = cluster.nodes[0]
+        api, client = set_up(node), stomp_kit.logged_in(node)
+        kit.publish(connection, "ticks", [bytes(1000)])
+        api.put("/vhost-limits/%2F/max-storage-bytes", {"value": 1}, expect=None)
+        kit.wait_for("the quota", lambda: api.get("/queues/%2F/ticks")["vhost_storage_quota"]["reached"])
+        define(api, "waits", {"interval-ms": 100, "count": 2})
+        kit.wait_for("it is late", lambda: listed(api).get("waits", {}).get("due_at_ms", float("inf")) < 1000 * time.time() - 1200)
+        assert listed(api)["waits"]["schedule"]["published"] == 0
+        api.delete("/vhost-limits/%2F/max-storage-bytes")
+        kit.consume(connection, "ticks", 1)
+        assert gaps(take_times(node, 2)["waits"]) == [100]
+
+        headers = {"destination": "/topic/new-year", "AMQ_SCHEDULED_CRON": "@yearly"}
+        for key in range(10000):
+            client.send("SEND", {**headers, "x-schedule-key": key})
+        client.call("SEND", {**headers, "x-schedule-key": 0})
+        client.send("SEND", {**headers, "receipt": "too many"})
+        assert client.next().headers["message"] == "Message refused"
+
+
 def test_operators():
     """warrenctl and the page list schedules, send them now and delete them; a STOMP client cancels its own"""
     with stomp_kit.stomp_cluster() as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
@@ -164,3 +188,17 @@ def test_standby():
         b.wait_healthy()
         wait_published(b.api, "often", 25)
         assert gaps(take_times(b.first, 25)["often"]) == [200] * 24
+
+
+def test_plan_and_apply(tmp_path):
+    """A file of definitions is planned and applied, and a wrong schedule in it is named"""
+    with kit.cluster(nodes=1) as cluster:
+        api, ctl, file = set_up(cluster.nodes[0]), Ctl(cluster.nodes[0].http_port), tmp_path / "definitions.json"
+        parameter = {"component": "schedule", "vhost": "/", "name": "report", "value": {"routing-key": "ticks", "cron": "0 25 * * *"}}
+        assert "the hour in the cron expression" in str(api("POST", "/definitions", {"parameters": [parameter]}).json)
+        parameter["value"].update(NEW_YEAR)
+        file.write_text(json.dumps({"parameters": [parameter]}))
+        ctl("plan", file, code=2, says="+ schedule 'report'")
+        assert api.get("/parameters/schedule") == []
+        ctl("apply", file)
+        kit.wait_for("the schedule", lambda: list(listed(api)) == ["report"])
