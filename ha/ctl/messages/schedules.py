@@ -14,7 +14,7 @@ USAGE = "[--vhost <vhost>] <name>"
 
 
 def _path(call: Call) -> str:
-    return path_of("parameters", "schedule", call.vhost, call.words[0])
+    return str(path_of("parameters", "schedule", call.vhost, call.words[0]))
 
 
 def _find_all(call: Call) -> list[Json]:

@@ -29,7 +29,7 @@ static const struct key {
             {"end", JSON_STRING, 1, UINT8_MAX},
             {"missed", JSON_STRING, 1, UINT8_MAX}};
 
-static int check_key(const char *name, const json_t *value, struct err *err)
+static enum err_code check_key(const char *name, const json_t *value, struct err *err)
 {
     for (const struct key *key = keys; key < keys + (sizeof keys / sizeof *keys); key++) {
         json_int_t size = json_is_string(value) ? (json_int_t)json_string_length(value) : json_integer_value(value);
@@ -53,7 +53,7 @@ static uint64_t read_time_ms(const char *text)
     return rest && !*rest && t.tm_mday == day && seconds > 0 ? 1000 * (uint64_t)seconds : 0;
 }
 
-static int read_rule(struct recurrence *rule, const json_t *value, struct err *err)
+static enum err_code read_rule(struct recurrence *rule, const json_t *value, struct err *err)
 {
     const char *end = json_string_value(json_object_get(value, "end"));
     struct slice missed = json_text(value, "missed");
@@ -66,11 +66,12 @@ static int read_rule(struct recurrence *rule, const json_t *value, struct err *e
     if (rule->missed == MISSED_CHOICES) return err_set(err, ERR_INVALID, "'missed' must be one, all or none");
     if (!rule->cron.size == !rule->interval_ms) return err_set(err, ERR_INVALID, "a schedule needs either 'cron' or 'interval-ms'");
     if (rule->time_zone.size && !rule->cron.size) return err_set(err, ERR_INVALID, "'time-zone' applies only to 'cron'");
-    return end && !rule->end_ms ? err_set(err, ERR_INVALID, "'end' must be a time such as 2030-12-31T23:00:00+01:00") : ERR_OK;
+    if (end && !rule->end_ms) return err_set(err, ERR_INVALID, "'end' must be a time such as 2030-12-31T23:00:00+01:00");
+    return ERR_OK;
 }
 
 /* Occurrences do not pass the checks of a publish, so they cannot have what needs further permissions. */
-static int check_properties(struct slice properties, struct err *err)
+static enum err_code check_properties(struct slice properties, struct err *err)
 {
     struct amqp_properties_brief brief;
     struct amqp_marks marks;
@@ -86,7 +87,7 @@ static int check_properties(struct slice properties, struct err *err)
     return ERR_OK;
 }
 
-static int read_message(struct schedule_definition *d, const json_t *value, struct err *err)
+static enum err_code read_message(struct schedule_definition *d, const json_t *value, struct err *err)
 {
     struct slice encoding = json_text(value, "payload-encoding"), payload = json_text(value, "payload");
     d->exchange = json_text(value, "exchange");
