@@ -30,7 +30,6 @@ from release_kit import binary_of
 
 PARTITIONS, WINDOW = 3, 60  # The window is the number of orders whose results are outstanding.
 SETTINGS = {"kafka.initial_rebalance_delay_ms": 0, "shards": 1}
-CONSUMER_SETTINGS = {**SETTINGS, "kafka.consumer_session_timeout_ms": 3000}
 OUTPUTS = ("debits", "credits")
 
 
@@ -189,10 +188,15 @@ def test_many_kills(library: str) -> None:
             kill_node(cluster, application, nodes)
 
 
+def consumer_cluster() -> Any:
+    """It has one address, as in the guide. A transactional producer of librdkafka 2.14 can hang if a broker leaves the list."""
+    return kafka_cluster(3, haproxy=True, settings={**SETTINGS, "kafka.consumer_session_timeout_ms": 3000})
+
+
 @pytest.mark.limit(300)
 def test_consumer_protocol() -> None:
     """With group.protocol=consumer, the totals are exact after the kill of a member, and that of the coordinator's node"""
-    with kafka_cluster(3, settings=CONSUMER_SETTINGS) as cluster, transforming(cluster, "librdkafka", "consumer") as application:
+    with consumer_cluster() as cluster, transforming(cluster, "librdkafka", "consumer") as application:
         kill_worker(application, 0)
         group = Api(cluster.nodes[0]).get("/kafka/groups/%2F/transform")
         assert group["type"] == "consumer"
@@ -204,7 +208,7 @@ def test_consumer_protocol() -> None:
 @pytest.mark.parametrize("library", ["librdkafka", "java"])
 def test_consumer_protocol_with_many_kills(library: str) -> None:
     """With group.protocol=consumer, the totals are exact after four kills of members, the kill of each node, and that of all nodes"""
-    with kafka_cluster(3, settings=CONSUMER_SETTINGS) as cluster, transforming(cluster, library, "consumer") as application:
+    with consumer_cluster() as cluster, transforming(cluster, library, "consumer") as application:
         for round_number, nodes in enumerate([*([node] for node in cluster.nodes), cluster.nodes]):
             kill_worker(application, round_number)
             kill_node(cluster, application, nodes)
