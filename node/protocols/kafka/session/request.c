@@ -38,12 +38,16 @@ static void count_response(struct kafka_session *s)
     s->conn.output_allowance = 0; /* Nothing is sent unasked, so the next request can always wait for the client. */
 }
 
+static bool belongs_in_pool(const struct conn *c, size_t size)
+{
+    return size > OUTPUT_COPIED_MAX && size > 2 * conn_high_water(c);
+}
+
 /* Responses with the same records differ only at their start, in the correlation ID and the partition's offsets. */
 static void share_records(struct conn *c, size_t start)
 {
     enum { HEAD_BYTES = 512 };
-    size_t size = c->output.size - start;
-    if (size <= OUTPUT_COPIED_MAX || size <= 2 * conn_high_water(c)) return;
+    if (!belongs_in_pool(c, c->output.size - start)) return;
     struct buf whole = c->output;
     c->output = (struct buf){0};
     buf_put(&c->output, whole.data, start + HEAD_BYTES);
@@ -52,12 +56,18 @@ static void share_records(struct conn *c, size_t start)
     blob_unref(records.blob);
 }
 
-/* A partition's large records are sent from the blob that they were read into. */
+/* A partition's large records are sent from the blob that they were read into. But if the other partitions add up to much,
+ * the whole response goes to the pool, because only the pool frees the memory of a client that does not read. */
 static void put_fetch_response(struct conn *c, const struct kafka_request_header *header, const void *body)
 {
     struct buf omissions = {0};
     size_t start = c->output.size;
     kafka_response_encode_around(&c->output, header, body, OUTPUT_COPIED_MAX, &omissions);
+    if (omissions.size && belongs_in_pool(c, c->output.size - start)) {
+        buf_close(&omissions);
+        c->output.size = start;
+        kafka_response_encode(&c->output, header, body);
+    }
     if (!omissions.size) {
         share_records(c, start);
         return;
