@@ -8,6 +8,11 @@ bool link_is_component(struct slice component)
            slice_is(component, "federation-upstream-set");
 }
 
+bool parameter_has_owner(struct slice component)
+{
+    return link_is_component(component) || slice_is(component, SCHEDULE_COMPONENT);
+}
+
 static void set_owner(json_t *object, struct slice owner)
 {
     json_object_del(object, LINK_OWNER_KEY);

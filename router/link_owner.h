@@ -13,9 +13,13 @@
 #include "base/slice.h"
 
 #define LINK_OWNER_KEY "x-owner"
+#define SCHEDULE_COMPONENT "schedule"
 
 /* Says whether parameters of this component define links. */
 bool link_is_component(struct slice component);
+
+/* Says whether they have an owner. Besides links, schedules do. */
+bool parameter_has_owner(struct slice component);
 
 /* Returns a new copy of a link's value with this owner, or without one if `owner` is empty. An upstream set is a list:
  * there, each entry gets the owner. */

@@ -1,9 +1,13 @@
 """Schedules publish a message by an interval or a cron expression, and each occurrence once."""
 
 import json
+import sys
 import time
 
+import backup_kit
 import kit
+import places
+import pytest
 import standby_kit
 import stomp_kit
 from auth_kit import allow_topics, make_limited_user
@@ -12,6 +16,10 @@ from disk_kit import fill_segments
 from http_api import Api
 from program_kit import browse
 from queue_kit import ready, wait_ready
+from resource_kit import set_alarm
+
+sys.path.insert(0, str(kit.HERE.parent / "releases"))
+import last_release  # noqa: E402
 
 NEW_YEAR = {"cron": "0 6 1 1 *", "time-zone": "Europe/Berlin"}
 
@@ -115,7 +123,7 @@ def test_definitions_and_permissions():
 
         define(api, "lost", {"interval-ms": 100, "exchange": "later"})
         wait_published(api, "lost", 2)
-        assert [queue["name"] for queue in api.get("/queues")] == ["ticks"], "nothing is parked"
+        kit.wait_for("they are parked", lambda: "amq.dlq-exchange.later" in [queue["name"] for queue in api.get("/queues")])
         api.put("/exchanges/%2F/later", {"type": "fanout", "durable": True})
         api.post("/bindings/%2F/e/later/q/ticks", {}, expect=201)
         with kit.connected(node) as connection:
@@ -202,3 +210,119 @@ def test_plan_and_apply(tmp_path):
         assert api.get("/parameters/schedule") == []
         ctl("apply", file)
         kit.wait_for("the schedule", lambda: list(listed(api)) == ["report"])
+
+
+def wait_late(api, name):
+    """Waits until the leader has tried an occurrence twice, and returns the number of those published."""
+    kit.wait_for("it is late", lambda: (listed(api).get(name, {}).get("due_at_ms") or float("inf")) < 1000 * time.time() - 1200)
+    return listed(api)[name]["schedule"]["published"]
+
+
+def test_owner_and_alarm():
+    """Occurrences wait while their owner may not publish or an alarm is on, and continue with another owner"""
+    with kit.cluster(nodes=1) as cluster:
+        node = cluster.nodes[0]
+        api, value = set_up(node), {"interval-ms": 100, "count": 40, "properties": {"headers": {"a": 1, "x-owner": "nobody"}}}
+        make_limited_user(node, "limited", "policymaker", ".*", ".*")
+        define(Api(node, "limited", "secret"), "own", value)
+        wait_published(api, "own", 1)
+        api.put("/permissions/%2F/limited", {"configure": "", "write": "", "read": ""}, expect=204)
+        published = wait_late(api, "own")
+        assert "its owner may no longer publish" in kit.read_log(node)
+        exported = api.get("/definitions")["parameters"][0]
+        assert (exported["owner"], "x-owner" in exported["value"]) == ("limited", False)
+        set_alarm(node, True)
+        define(api, "own", value, expect=204)
+        define(api, "new", {"interval-ms": 100, "count": 1})
+        assert (wait_late(api, "new"), wait_late(api, "own")) == (0, published)
+        set_alarm(node, False)
+        wait_published(api, "own", 40)
+        assert gaps(take_times(node, 41)["own"]) == [100] * 39
+
+
+def test_export_and_backup(tmp_path):
+    """A client's recurring message protects its queue, and survives an export; a restored schedule continues"""
+    with stomp_kit.stomp_cluster(settings=backup_kit.BACKUP_SETTINGS) as cluster:
+        node = cluster.nodes[0]
+        api, ctl, client = set_up(node), Ctl(node.http_port), stomp_kit.logged_in(node)
+        headers = {"destination": "/amq/queue/ticks", "x-schedule-key": "job"}
+        client.call("SEND", {**headers, "AMQ_SCHEDULED_DELAY": 1, "AMQ_SCHEDULED_PERIOD": 3600000, "AMQ_SCHEDULED_REPEAT": 4})
+        take_times(node, 1)
+        api.delete("/queues/%2F/ticks?if-empty=true", expect=400)
+        define(api, "report", NEW_YEAR)
+        wait_published(api, "report", 0)
+        before = listed(api)
+        ctl("export_messages", tmp_path / "export")
+        backup_kit.back_up(node, tmp_path / "backup")
+        lines = backup_kit.exported(tmp_path / "backup")
+        assert len(backup_kit.messages_of(lines)) == 1, "the definitions have the other one"
+        (tmp_path / "from_backup").write_text("".join(json.dumps(line) + "\n" for line in lines))
+        for file in "export", "from_backup":
+            client.call("SEND", {"destination": "/amq/queue/ticks", "x-schedule-cancel": "job"})
+            ctl("import_messages", tmp_path / file)
+            job = listed(api)[None]
+            assert (job["due_at_ms"], job["schedule"]["count"]) == (before[None]["due_at_ms"], 4)
+        client.call("SEND", {"destination": "/amq/queue/ticks", "x-schedule-cancel": "job"})
+        api.delete("/queues/%2F/ticks?if-empty=true", expect=400)
+        api.delete("/parameters/schedule/%2F/report")
+        kit.wait_for("no schedule is left", lambda: not listed(api))
+        api.delete("/queues/%2F/ticks?if-empty=true")
+    with backup_kit.cluster(1, backup_kit.BACKUP_SETTINGS) as restored:
+        backup_kit.restore_and_resume(restored.nodes[0], tmp_path / "backup")
+        api = Api(restored.nodes[0])
+        kit.wait_for("both are back", lambda: len(listed(api)) == 2)
+        assert listed(api) == before
+
+
+def test_stuck_queue():
+    """Occurrences for a full queue are spilled, and keep their times"""
+    with stomp_kit.stomp_cluster() as cluster:
+        node = cluster.nodes[0]
+        api, client = set_up(node), stomp_kit.logged_in(node)
+        api.put("/policies/%2F/full", {"pattern": "ticks", "definition": {"max-length": 1, "overflow": "reject-publish"}})
+        for job in range(200):
+            client.send("SEND", {"destination": "/amq/queue/ticks", "AMQ_SCHEDULED_DELAY": 1000, "AMQ_SCHEDULED_REPEAT": 99}, b"%d" % job)
+        client.call("SEND", {"destination": "/topic/none"})
+        kit.wait_for("all have ended", lambda: not listed(api))
+        api.delete("/policies/%2F/full")
+        assert [gaps(times) for times in take_times(node, 20000).values()] == [[1] * 99] * 200
+
+
+def test_bound_of_definitions():
+    """An import cannot exceed the bound of a vhost"""
+    with kit.cluster(nodes=1) as cluster:
+        api, value = set_up(cluster.nodes[0]), {"routing-key": "ticks", **NEW_YEAR}
+        many = [{"component": "schedule", "vhost": "/", "name": str(i), "value": value} for i in range(1001)]
+        assert "can have 1000 schedules" in str(api("POST", "/definitions", {"parameters": many}).json)
+        assert len(api.get("/parameters/schedule")) == 1000
+        define(api, "0", {"interval-ms": 100, "count": 1}, expect=204)
+        take_times(cluster.nodes[0], 1)
+
+
+def test_missing_time_zone(tmp_path, monkeypatch):
+    """An occurrence waits while the leader lacks its time zone"""
+    monkeypatch.setenv("TZDIR", str(tmp_path / "zones"))
+    with kit.cluster(nodes=1) as cluster:
+        api, value = set_up(cluster.nodes[0]), {"cron": "* * * * * *", "time-zone": "Asia/Tokyo"}
+        assert "install tzdata" in define(api, "tokyo", value, expect=400).json["reason"]
+        (tmp_path / "zones").symlink_to("/usr/share/zoneinfo")
+        define(api, "tokyo", value)
+        wait_published(api, "tokyo", 0)
+        (tmp_path / "zones").unlink()
+        published = wait_late(api, "tokyo")
+        assert "queue schedule_stalled" in kit.read_log(cluster.nodes[0])
+        (tmp_path / "zones").symlink_to("/usr/share/zoneinfo")
+        wait_published(api, "tokyo", published + 2)
+
+
+@pytest.mark.long
+def test_rolling_upgrade():
+    """Schedules are refused until the last node of the last release has been upgraded"""
+    with places.prepared_cluster(3, False, "balance", last_release.binary(last_release.LATEST), {}) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes)
+        api, cluster.binary = Api(cluster.nodes[0]), str(kit.binary())
+        for node in cluster.nodes:
+            define(api, "often", {"interval-ms": 100, "count": 3}, expect=400)
+            kit.restart(cluster, node)
+        define(set_up(cluster.nodes[0]), "often", {"interval-ms": 100, "count": 3})
+        assert gaps(take_times(cluster.nodes[0], 3)["often"]) == [100] * 2

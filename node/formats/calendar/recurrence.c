@@ -10,6 +10,7 @@ void recurrence_encode(struct buf *out, const struct recurrence *rule)
 {
     const uint64_t numbers[] = {rule->interval_ms, rule->delay_ms, rule->repeats, rule->count, rule->end_ms, rule->missed};
     buf_put_counted(out, rule->name);
+    buf_put_counted(out, rule->routing_key);
     buf_put_counted(out, rule->cron);
     buf_put_counted(out, rule->time_zone);
     buf_put_le64(out, rule->version);
@@ -22,6 +23,7 @@ bool recurrence_decode(struct slice bytes, struct recurrence *rule)
     uint64_t *const numbers[] = {&rule->interval_ms, &rule->delay_ms, &rule->repeats, &rule->count, &rule->end_ms, &rule->missed};
     struct reader r = reader_of(bytes);
     rule->name = reader_counted(&r);
+    rule->routing_key = reader_counted(&r);
     rule->cron = reader_counted(&r);
     rule->time_zone = reader_counted(&r);
     rule->version = reader_le64(&r);
@@ -30,6 +32,12 @@ bool recurrence_decode(struct slice bytes, struct recurrence *rule)
         if ((*numbers[i] = reader_varint(&r)) > NUMBER_MAX) reader_fail(&r);
     if (r.failed || reader_left(&r) || rule->name.size > UINT8_MAX || rule->missed >= MISSED_CHOICES) return false;
     return rule->interval_ms ? rule->repeats <= NUMBER_MAX / rule->interval_ms : rule->cron.size && !rule->repeats;
+}
+
+bool recurrence_is_defined(struct slice bytes)
+{
+    struct recurrence rule;
+    return recurrence_decode(bytes, &rule) && rule.name.size;
 }
 
 static uint64_t next_by_interval(uint64_t first_ms, uint64_t interval_ms, uint64_t after_ms)

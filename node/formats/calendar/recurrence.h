@@ -14,8 +14,9 @@ enum { RECURRENCE_INTERVAL_MIN_MS = 100 /* of a schedule without an end; others 
 enum recurrence_missed { MISSED_ONE, MISSED_ALL, MISSED_NONE, MISSED_CHOICES };
 
 struct recurrence {
-    struct slice name; /* of its definition; empty if a client has published the message */
-    uint64_t version;  /* the hash of that definition */
+    struct slice name;        /* of its definition; empty if a client has published the message */
+    uint64_t version;         /* the hash of that definition */
+    struct slice routing_key; /* of the message, whose content may be on disk */
     struct slice cron, time_zone;
     uint64_t interval_ms;
     uint64_t delay_ms, repeats; /* With `cron`: each match yields 1 + `repeats` occurrences, an interval apart, after this delay. */
@@ -28,6 +29,9 @@ struct recurrence {
 void recurrence_encode(struct buf *out, const struct recurrence *rule);
 /* Returns false if the bytes are invalid. */
 bool recurrence_decode(struct slice bytes, struct recurrence *rule);
+
+/* Returns true if the bytes are the rule of a definition's message. */
+bool recurrence_is_defined(struct slice bytes);
 
 /* Finds the first occurrence after `after_ms`, whatever the count, or RECURRENCE_NEVER. An interval counts from `first_ms`.
  * Returns false and fills `err` if the cron expression is invalid, or this node lacks the time zone. */

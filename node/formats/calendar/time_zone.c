@@ -1,13 +1,15 @@
 #include "node/formats/calendar/time_zone.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 
 #include "base/reader.h"
 #include "base/split.h"
 
-#define DIRECTORY "/usr/share/zoneinfo/"
+#define DIRECTORY "/usr/share/zoneinfo"
 #define FOREVER_S (INT64_C(1) << 60)
 enum { NAME_BYTES_MAX = 64, FILE_BYTES_MAX = 16384, TYPE_BYTES = 6, CLOCK_HOURS_MAX = 167 };
 
@@ -115,10 +117,11 @@ static bool is_zone_name(struct slice name)
 
 bool time_zone_open(struct time_zone *zone, struct slice name, struct err *err)
 {
-    char path[sizeof DIRECTORY + NAME_BYTES_MAX];
+    char path[PATH_MAX];
+    const char *directory = getenv("TZDIR"); /* as in the C library */
     *zone = (struct time_zone){0};
     if (!name.size || split_is_word(name, "UTC")) return true;
-    snprintf(path, sizeof path, DIRECTORY "%.*s", (int)name.size, (const char *)name.data);
+    snprintf(path, sizeof path, "%s/%.*s", directory && *directory ? directory : DIRECTORY, (int)name.size, (const char *)name.data);
     FILE *file = is_zone_name(name) ? fopen(path, "re") : NULL;
     if (file) {
         zone->file.size = fread(buf_reserve(&zone->file, FILE_BYTES_MAX), 1, FILE_BYTES_MAX, file);

@@ -2,6 +2,7 @@
 
 #include <time.h>
 
+#include "base/hash.h"
 #include "base/split.h"
 #include "node/formats/json/base64.h"
 #include "node/formats/json/json_properties.h"
@@ -27,7 +28,8 @@ static const struct key {
             {"time-zone", JSON_STRING, 1, UINT8_MAX},
             {"count", JSON_INTEGER, 1, INT32_MAX},
             {"end", JSON_STRING, 1, UINT8_MAX},
-            {"missed", JSON_STRING, 1, UINT8_MAX}};
+            {"missed", JSON_STRING, 1, UINT8_MAX},
+            {LINK_OWNER_KEY, JSON_STRING, 1, INT32_MAX}};
 
 static enum err_code check_key(const char *name, const json_t *value, struct err *err)
 {
@@ -123,6 +125,20 @@ void schedule_definition_close(struct schedule_definition *d)
 {
     buf_close(&d->properties);
     buf_close(&d->payload);
+}
+
+/* The registry sorts the keys, so the owner comes last. A header of that name is followed by more than its value and one brace. */
+uint64_t schedule_definition_version(struct slice stored, json_t **owner)
+{
+    static const char key[] = ",\"" LINK_OWNER_KEY "\":";
+    const uint8_t *end = stored.data + stored.size - 1, *last = NULL;
+    CHECK(stored.size);
+    for (const uint8_t *at = stored.data; (at = memmem(at, (size_t)(end - at), key, strlen(key))); at++) last = at;
+    json_t *found = last ? json_loadb((const char *)last + strlen(key), (size_t)(end - last) - strlen(key), JSON_DECODE_ANY, NULL) : NULL;
+    uint64_t version = hash_slice(slice_of(stored.data, (size_t)((found ? last : end) - stored.data)));
+    if (owner) *owner = found;
+    else json_decref(found);
+    return version;
 }
 
 static json_t *text_if_any(struct slice text)

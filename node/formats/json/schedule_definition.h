@@ -1,12 +1,12 @@
-/* The definition of a schedule: a runtime parameter with a message and its rule (docs/use/delayed-messages.md). Any thread. */
+/* The definition of a schedule: a runtime parameter with a message and its rule (docs/use/schedules.md). Any thread. */
 #ifndef WARREN_NODE_JSON_SCHEDULE_DEFINITION_H
 #define WARREN_NODE_JSON_SCHEDULE_DEFINITION_H
 
 #include <jansson.h>
 
 #include "node/formats/calendar/recurrence.h"
+#include "router/link_owner.h"
 
-#define SCHEDULE_COMPONENT "schedule"
 enum { SCHEDULES_PER_VHOST_MAX = 1000 };
 
 struct schedule_definition {
@@ -20,6 +20,10 @@ struct schedule_definition {
 bool schedule_definition_read(struct schedule_definition *d, const json_t *value, struct err *err);
 /* Frees the properties and the payload. */
 void schedule_definition_close(struct schedule_definition *d);
+
+/* Returns the hash of a stored value without its owner, so that a schedule continues when it gets another one. Unless `owner` is NULL,
+ * sets it to a new JSON string, or to NULL if there is none. It does not parse the rest of the value. */
+uint64_t schedule_definition_version(struct slice stored, json_t **owner);
 
 /* Returns a new object that describes the rule with the keys of a definition. */
 json_t *schedule_rule_json(const struct recurrence *rule);

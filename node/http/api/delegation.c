@@ -5,7 +5,6 @@
 #include "base/split.h"
 #include "config/config.h"
 #include "node/formats/json/json_amqp.h"
-#include "node/formats/json/schedule_definition.h"
 #include "node/formats/message/table.h"
 #include "node/http/request/secrets.h"
 #include "node/http/state/caller.h"
@@ -153,7 +152,7 @@ bool delegation_check_link(struct request *r, struct item_name name, const json_
 
 json_t *delegation_own_link(struct item_name name, json_t *value, struct slice owner)
 {
-    if (!link_is_component(name.name)) return value;
+    if (!parameter_has_owner(name.name)) return value;
     json_t *owned = link_with_owner(value, owner);
     json_decref(value);
     return owned;

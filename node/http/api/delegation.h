@@ -27,7 +27,7 @@ bool delegation_restore_secrets(struct request *r, json_t *value, const json_t *
  * While the link runs, the session of each local end checks every operation again. */
 bool delegation_check_link(struct request *r, struct item_name name, const json_t *value, struct refusal *why);
 
-/* Returns what to store for a parameter: `value` with its owner (router/link_owner.h) if it defines a link.
+/* Returns what to store for a parameter: `value` with its owner (router/link_owner.h) if it defines a link or a schedule.
  * Takes over `value`. */
 json_t *delegation_own_link(struct item_name name, json_t *value, struct slice owner);
 

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "base/u64.h"
 #include "node/formats/json/base64.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/formats/json/json_properties.h"
@@ -190,6 +191,18 @@ static uint64_t read_delay_ms(struct decoder *d)
     return due_ms > (json_int_t)d->now_ms ? (uint64_t)due_ms - d->now_ms : 1;
 }
 
+/* The rule must be one that a client could have given. */
+static void read_recurrence(struct decoder *d, struct recurrence *rule)
+{
+    struct slice encoded = read_base64(d, "recurrence_base64");
+    struct err err;
+    if (!encoded.data) return;
+    bool is_valid = recurrence_decode(encoded, rule) && !rule->name.size && !rule->time_zone.size &&
+                    (rule->cron.size || rule->count || rule->interval_ms >= RECURRENCE_INTERVAL_MIN_MS);
+    rule->first_ms = u64_max(read_number(d, "due_at_ms"), 1);
+    if (!is_valid || !recurrence_next(rule, d->now_ms, &(uint64_t){0}, &err)) fail(d, "recurrence_base64");
+}
+
 static uint8_t read_half_realm(struct decoder *d)
 {
     struct slice name = read_name(d, "user_backend");
@@ -215,6 +228,7 @@ static void read_message(struct decoder *d, struct imported_message *m)
     if (slice_is(kind, "stream") && json_object_get(d->line, "offset") && !m->content.envelope.size)
         m->offset = read_number(d, "offset");
     if (slice_is(kind, "delayed")) m->delay_ms = read_delay_ms(d);
+    if (m->delay_ms) read_recurrence(d, &m->recurrence);
     if (slice_is(kind, "half") && !(m->half_user = read_name(d, "user")).data) fail(d, "user");
     if (m->half_user.data) m->half_realm = read_half_realm(d);
     for (unsigned kept = CONTENT_HISTORY; kept < CONTENT_KINDS; kept++)

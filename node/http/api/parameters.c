@@ -2,7 +2,6 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-#include "node/formats/json/schedule_definition.h"
 #include "node/http/api/parameters.h"
 #include "base/split.h"
 #include "node/formats/json/json_amqp.h"
@@ -168,7 +167,7 @@ void api_parameter_get(struct request *r, struct answer *a)
 /* What nobody reads is a misspelling. Definitions may bring others: files of other brokers come in as they are. */
 static bool component_answer(struct slice component, struct answer *a)
 {
-    if (link_is_component(component) || slice_is(component, SCHEDULE_COMPONENT)) return true;
+    if (parameter_has_owner(component)) return true;
     answer_bad(a, "component %.*s not found", (int)component.size, (const char *)component.data);
     return false;
 }

@@ -129,7 +129,7 @@ static json_t *parameter_with_owner(json_t *item)
 {
     json_t *o = item_json(REGISTRY_PARAMETER, item);
     struct slice owner = link_owner(json_object_get(item, "value"));
-    if (owner.size && link_is_component(slice_json(json_object_get(item, "name"))))
+    if (owner.size && parameter_has_owner(slice_json(json_object_get(item, "name"))))
         json_put(o, "owner", json_slice(owner));
     return o;
 }

@@ -137,6 +137,8 @@ static void put_state(struct search *s, json_t *o, const struct browsed_message 
     if (message_state_has_offset(m->state)) json_set_u64(o, "timestamp_ms", m->wall_ms);
     if (m->state == MESSAGE_DELAYED) json_set_u64(o, "due_at_ms", m->wall_ms);
     if (m->state == MESSAGE_DELAYED) put_schedule(o, m);
+    if (m->state == MESSAGE_DELAYED && json_is_true(json_object_get(s->request, "export")))
+        export_put_recurrence(o, m->name, m->delivery_count);
     if (m->state == MESSAGE_HALF || (m->state >= MESSAGE_KEPT && m->name.size)) export_put_user(o, m->name);
 }
 
@@ -207,8 +209,7 @@ static void add_match(struct search *s, const struct browsed_message *m, const s
 /* An export of the definitions has the message of a schedule already. */
 static bool is_left_to_definition(const struct search *s, const struct browsed_message *m)
 {
-    struct recurrence rule;
-    return json_is_true(json_object_get(s->request, "export")) && recurrence_decode(m->name, &rule) && rule.name.size;
+    return json_is_true(json_object_get(s->request, "export")) && recurrence_is_defined(m->name);
 }
 
 /* Returns false if the scan must stop. */

@@ -113,7 +113,7 @@ static void report_item(const struct item_report *report, const char *event, con
     if (report->name.kind == REGISTRY_GLOBAL_PARAMETER) audit_event_put(e, "component", slice_str("global"));
     audit_event_put(e, kind->name, report->name.name);
     if (kind->detail) audit_event_put(e, kind->detail, report->name.detail);
-    if (value && report->name.kind == REGISTRY_PARAMETER && link_is_component(report->name.name)) put_link(e, value);
+    if (value && report->name.kind == REGISTRY_PARAMETER && parameter_has_owner(report->name.name)) put_link(e, value);
     else if (!kind->members[0]) audit_put_json(e, "value", value);
     for (size_t i = 0; i < MEMBERS_MAX && kind->members[i]; i++)
         audit_put_json(e, kind->members[i], json_object_get(value, kind->members[i]));

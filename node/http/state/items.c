@@ -441,7 +441,7 @@ json_t *item_json(enum registry_kind kind, const json_t *item)
     json_t *o = json_object(), *value = json_object_get(item, "value");
     for (size_t i = 0; i < 3; i++)
         if (targets[i]) json_object_set(o, targets[i], json_object_get(item, sources[i]));
-    if (kind == REGISTRY_PARAMETER && link_is_component(slice_json(json_object_get(item, "name"))))
+    if (kind == REGISTRY_PARAMETER && parameter_has_owner(slice_json(json_object_get(item, "name"))))
         json_put(o, "value", link_with_owner(value, (struct slice){0}));
     else if (shape->nested) json_object_set(o, "value", value);
     else json_object_update_missing(o, value);

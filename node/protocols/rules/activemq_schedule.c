@@ -33,14 +33,16 @@ static enum rule_result read_removal(struct slice headers, struct activemq_sched
                        "AMQ_SCHEDULER_ACTION must be REMOVE, with the ID or key of a recurring message as scheduledJobId");
 }
 
-/* As in ActiveMQ, a negative repeat has no end, and each match of a cron expression begins the repeats again. */
+/* As in ActiveMQ, a negative repeat has no end, and each match of a cron expression begins the repeats again. The first of
+ * them comes after the delay, or else after one period. */
 static enum rule_result make_recurrence(struct recurrence *rule, int64_t repeat, uint64_t now_ms, struct refusal *refusal)
 {
     struct err err;
     if (repeat < 0 && !rule->cron.size && rule->interval_ms < RECURRENCE_INTERVAL_MIN_MS)
         return rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED, "endless repeats need an AMQ_SCHEDULED_PERIOD of at least %d ms",
                            RECURRENCE_INTERVAL_MIN_MS);
-    uint64_t first_ms = now_ms + (rule->delay_ms ? rule->delay_ms : rule->interval_ms);
+    if (repeat && !rule->delay_ms) rule->delay_ms = rule->interval_ms;
+    uint64_t first_ms = now_ms + rule->delay_ms;
     if (repeat > 0) rule->interval_ms = u64_max(rule->interval_ms, 1);
     if (repeat > 0 && (uint64_t)repeat > AMQP_DELAY_MS_MAX * 1000 / rule->interval_ms)
         return rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED, "AMQ_SCHEDULED_REPEAT is too large; -1 repeats without an end");
@@ -75,7 +77,8 @@ enum rule_result activemq_read_schedule(struct slice headers, uint64_t now_ms, s
     if (find_property(headers, CRON, &v)) rule->cron = v.type == 'S' ? v.bytes : slice_str("no text");
     rule->delay_ms = numbers[DELAY] > 0 ? (uint64_t)numbers[DELAY] : 0;
     rule->interval_ms = numbers[PERIOD] > 0 ? (uint64_t)numbers[PERIOD] : 0;
-    if (rule->cron.size || numbers[REPEAT]) return make_recurrence(rule, numbers[REPEAT], now_ms, refusal);
+    bool is_scheduled = find_property(headers, DELAY, &v) || find_property(headers, PERIOD, &v); /* A repeat alone has no effect. */
+    if (rule->cron.size || (numbers[REPEAT] && is_scheduled)) return make_recurrence(rule, numbers[REPEAT], now_ms, refusal);
     if (!rule->delay_ms) schedule->delay_ms = rule->interval_ms;
     else if (find(headers, names[DELAY][0], &v)) schedule->delay_ms = rule->delay_ms; /* The annotation is everybody's rule. */
     return RULE_DONE;

@@ -121,13 +121,15 @@ enum rule_result publish_act_on_delayed(struct publisher *publisher, enum schedu
 }
 
 /* ActiveMQ names a job after its message. */
-static enum rule_result plan_recurrence(const struct principal *p, const struct publish_request *request, struct publish_plan *plan,
-                                        struct refusal *refusal)
+enum rule_result publish_plan_recurrence(const struct principal *p, const struct publish_request *request, struct publish_plan *plan,
+                                         struct refusal *refusal)
 {
     struct amqp_marks *marks = &plan->marks;
     struct amqp_properties properties;
     if (marks->schedule_action > SCHEDULE_REPLACE) return RULE_DONE;
-    recurrence_encode(&plan->recurrence, request->recurrence);
+    struct recurrence rule = *request->recurrence;
+    rule.routing_key = plan->message.publish.content.routing_key;
+    recurrence_encode(&plan->recurrence, &rule);
     marks->recurrence = buf_slice(&plan->recurrence);
     if (!marks->schedule_action && !has_further_keys(plan, request->brief->headers) &&
         !amqp_properties_decode(request->properties, &properties) &&
@@ -173,7 +175,7 @@ enum rule_result publish_schedule(struct publisher *publisher, const struct publ
         plan->marks.schedule_serial = 0;
     }
     if (publish_read_schedule_key(p, headers, plan, refusal) != RULE_DONE) return RULE_REFUSED;
-    if (request->recurrence && plan_recurrence(p, request, plan, refusal) != RULE_DONE) return RULE_REFUSED;
+    if (request->recurrence && publish_plan_recurrence(p, request, plan, refusal) != RULE_DONE) return RULE_REFUSED;
     if (request->recurrence) delay_ms = u64_minus(request->recurrence->first_ms, session_wall_ms(p->settings));
     uint8_t action = plan->marks.schedule_action;
     if (action) delay_ms = u64_max(delay_ms, plan->marks.delay_ms);

@@ -55,7 +55,8 @@ static enum rule_result check_content(struct import *i, struct refusal *refusal)
                                           .routing_key = content->routing_key,
                                           .properties = content->properties,
                                           .body = content->body,
-                                          .brief = &i->brief};
+                                          .brief = &i->brief,
+                                          .recurrence = i->message->recurrence.first_ms ? &i->message->recurrence : NULL};
     *publish = (struct publish){.vhost = access_vhost(p),
                                 .content = *content,
                                 .flags = i->brief.delivery_mode == AMQP_DELIVERY_PERSISTENT ? ENQUEUE_PERSISTENT : 0,
@@ -85,6 +86,8 @@ static enum rule_result delay_again(struct import *i, bool is_topic, struct refu
 {
     bool is_valid = publish_read_schedule_key(i->publisher->principal, i->brief.headers, &i->plan, refusal) == RULE_DONE;
     if (!is_valid || i->plan.marks.schedule_action != SCHEDULE_REPLACE) i->plan.marks.schedule_action = 0;
+    if (i->request.recurrence && publish_plan_recurrence(i->publisher->principal, &i->request, &i->plan, refusal) != RULE_DONE)
+        return RULE_REFUSED;
     return publish_delay(i->publisher, i->message->to_exchange, is_topic, i->message->delay_ms, &i->plan, refusal);
 }
 
@@ -178,7 +181,8 @@ static enum rule_result route_by_exchange(struct import *i, struct refusal *refu
     if (is_retained_publish(m)) return redirect_to_retained(i, 0);
     bool is_topic = slice_is(m->to_exchange, "amq.topic");
     if (m->delay_ms && (i->route.count || is_topic) && !i->route.held_back) return delay_again(i, is_topic, refusal);
-    if (m->delay_ms && i->plan.marks.schedule && has_route_when_due(access_topology(p), query)) return delay_again(i, true, refusal);
+    if (m->delay_ms && (i->plan.marks.schedule || i->request.recurrence) && has_route_when_due(access_topology(p), query))
+        return delay_again(i, true, refusal);
     if (i->route.count || has_route_when_due(access_topology(p), query)) return RULE_DONE;
     return rule_refuse(refusal, REFUSED_NOT_FOUND, "exchange '%.*s' in vhost '%.*s' has no route for the message",
                        SLICE_ARG(m->to_exchange), SLICE_ARG(p->vhost));
@@ -242,6 +246,7 @@ static enum rule_result send_content(struct publisher *publisher, const struct i
     if (result == RULE_DONE && !queue) result = route_by_exchange(&i, refusal);
     if (result == RULE_DONE && !queue && message->half_user.data) result = route_to_transaction(&i, refusal);
     if (result == RULE_DONE) publish_send(publisher, &i.plan.message, now_ms);
+    publish_plan_close(&i.plan);
     route_close(&i.route);
     buf_close(&envelope);
     buf_close(&details);

@@ -21,6 +21,8 @@ struct imported_message {
     struct slice half_user; /* who owns its transaction; data NULL: it is not a half message */
     uint8_t half_realm;     /* of that user (half_owner.h) */
     uint8_t kept_as;        /* an enum content_kind from CONTENT_HISTORY on, or 0 */
+    /* With a delay, it recurs by this rule unless `first_ms` is 0. */
+    struct recurrence recurrence;
     /* The stored form of a stream's message, which a stream gets instead of `content`. `entries` may be empty. */
     struct command_append batch;
     uint32_t batch_messages;

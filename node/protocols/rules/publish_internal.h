@@ -82,6 +82,10 @@ void publish_half_route(const struct principal *p, const struct publish_request 
 /* Publishes a copy of `message` to amq.rabbitmq.trace. */
 void publish_trace(struct publisher *publisher, const struct outgoing *message);
 
+/* Makes the planned message recur by the request's rule. Call it after publish_read_schedule_key(). Refuses below level 16. */
+enum rule_result publish_plan_recurrence(const struct principal *p, const struct publish_request *request, struct publish_plan *plan,
+                                         struct refusal *refusal);
+
 /* Reads the key of a delayed message. An integer equals its digits, because some protocols have only text. Returns false if the value
  * is no valid key. */
 bool publish_read_key(const struct amqp_value *v, struct amqp_mark *key);

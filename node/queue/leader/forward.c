@@ -39,6 +39,7 @@ void forward_stop(struct host *h)
     will_backends_close(h);
     forward_send_stop(h);
     parking_watch_close(&h->forwarding.parking);
+    schedules_close(&h->forwarding.schedules);
     h->forwarding = (struct forwarding){0};
 }
 

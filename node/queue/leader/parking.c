@@ -23,7 +23,6 @@ bool parking_accepts(const struct host *h, const struct forward_message *m)
     uint8_t kind = m->record->code;
     /* The protocol of the earliest releases cannot record that a message is parked. */
     if (!has_parking(h) || m->record->number <= queue_machine_legacy_number(h->queues)) return false;
-    if (kind == PENDING_DELAYED && m->record->pending.details) return false; /* A schedule would fill the parking queue. */
     return pending_kind_is_dead_letter(kind) ? m->death.at_least_once : pending_kind_has(kind, PENDING_IS_PARKED);
 }
 

@@ -4,6 +4,7 @@
 #include "base/u64.h"
 #include "node/formats/json/schedule_definition.h"
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/will_permission.h"
 #include "node/queue/machine/recurring.h"
 #include "node/queue/machine/strict_limit.h"
 #include "node/queue/port/alarms.h"
@@ -25,6 +26,7 @@ struct pass {
     uint32_t proposed;
     bool is_any_due;
     struct map_u64 current; /* the registry's items whose messages are up to date, by their addresses */
+    struct map_u64 foreign; /* replaces that of struct schedules */
 };
 
 static uint64_t wall_ms(const struct host *h)
@@ -49,20 +51,21 @@ static void propose(struct pass *p, const struct command_recur *c)
     p->proposed++;
 }
 
-static void warn(struct host *h, struct slice vhost, struct slice name, const struct err *err)
+static void warn(struct host *h, struct slice vhost, struct slice name, const char *reason)
 {
     struct schedules *s = &h->forwarding.schedules;
     if (s->warned_ms && h->broker->now_ms - s->warned_ms < WARNING_GAP_MS) return;
     s->warned_ms = h->broker->now_ms;
     broker_note(h->broker, 1, "queue schedule_stalled vhost=\"%.*s\" name=\"%.*s\" reason=\"%s\"", (int)vhost.size,
-                (const char *)vhost.data, (int)name.size, (const char *)name.data, err->text);
+                (const char *)vhost.data, (int)name.size, (const char *)name.data, reason);
 }
 
 /* Returns NULL if the definition has been deleted or changed since the message was stored. */
 static const struct registry_item *find_definition(const struct topology *t, const struct recurring_message *m)
 {
     const struct registry_item *item = registry_find(t, REGISTRY_PARAMETER, m->vhost, slice_str(SCHEDULE_COMPONENT), m->rule.name);
-    return item && hash_slice(item->value) == m->rule.version && topology_vhost_id(t, m->vhost) == m->owner ? item : NULL;
+    if (!item || topology_vhost_id(t, m->vhost) != m->owner) return NULL;
+    return schedule_definition_version(item->value, NULL) == m->rule.version ? item : NULL;
 }
 
 /* --- occurrences --- */
@@ -74,12 +77,30 @@ static bool is_missed(const struct pass *p, const struct recurring_message *m)
     return m->rule.missed != MISSED_ALL && p->wall_ms - m->time_ms > u64_min(MISSED_AFTER_MS, b->now_ms - b->meta_first_led_ms);
 }
 
-/* An occurrence waits where a publisher would. */
-static bool must_wait(const struct host *h, const struct recurring_message *m)
+/* Returns true, and logs why, if the definition's owner could not publish the message now. */
+static bool is_refused(struct host *h, const struct recurring_message *m, const struct registry_item *definition)
+{
+    const struct exchange *x = m->exchange.size ? topology_exchange(h->broker->params.topology, m->vhost, m->exchange) : NULL;
+    const char *reason = x && x->internal ? "its exchange is internal" : NULL;
+    json_t *owner;
+    schedule_definition_version(definition->value, &owner);
+    if (schedule_is_revoked(h->broker, slice_of(json_string_value(owner), json_string_length(owner)), m->vhost, m->exchange,
+                            m->rule.routing_key))
+        reason = "its owner may no longer publish the message";
+    json_decref(owner);
+    if (reason) warn(h, m->vhost, m->rule.name, reason);
+    return reason;
+}
+
+/* An occurrence waits where a publisher would wait, or be refused. */
+static bool must_wait(struct host *h, const struct recurring_message *m)
 {
     const struct broker *b = h->broker;
-    if (m->rule.name.size && (!h->forwarding.schedules.is_confirmed || !find_definition(b->params.topology, m))) return true;
-    return alarms_block_any(b) || quota_blocks_vhost(b, m->vhost) || queue_machine_limits_vhost(h->queues, STATE_PENDING, m->vhost);
+    if (alarms_block_any(b) || quota_blocks_vhost(b, m->vhost) || queue_machine_limits_vhost(h->queues, STATE_PENDING, m->vhost))
+        return true;
+    if (!m->rule.name.size) return false;
+    const struct registry_item *definition = find_definition(b->params.topology, m);
+    return !h->forwarding.schedules.is_confirmed || !definition || is_refused(h, m, definition);
 }
 
 static void propose_occurrence(void *arg, const struct recurring_message *m)
@@ -88,12 +109,11 @@ static void propose_occurrence(void *arg, const struct recurring_message *m)
     struct err err;
     p->is_any_due = true;
     if (is_full(p) || must_wait(p->host, m)) return;
-    const struct exchange *x = m->exchange.size ? topology_exchange(p->host->broker->params.topology, m->vhost, m->exchange) : NULL;
-    bool missed = is_missed(p, m), skips = (missed && m->rule.missed == MISSED_NONE) || (x && x->internal);
+    bool missed = is_missed(p, m), skips = missed && m->rule.missed == MISSED_NONE;
     struct command_recur c = {skips ? RECUR_SKIP : RECUR_PUBLISH, m->serial, m->time_ms, RECURRENCE_NEVER};
     bool is_last = !skips && m->published + 1 == m->rule.count;
     if (is_last || recurrence_next(&m->rule, missed ? p->wall_ms : m->time_ms, &c.next_ms, &err)) propose(p, &c);
-    else warn(p->host, m->vhost, m->rule.name, &err);
+    else warn(p->host, m->vhost, m->rule.name, err.text);
 }
 
 /* A proposal can be lost, and one that is repeated does no harm. */
@@ -134,7 +154,8 @@ static bool propose_message(struct pass *p, const struct registry_item *item, st
     struct buf rule = {0}, content = {0};
     uint64_t first_ms;
     d->rule.name = item->detail;
-    d->rule.version = hash_slice(item->value);
+    d->rule.version = schedule_definition_version(item->value, NULL);
+    d->rule.routing_key = d->routing_key;
     d->rule.first_ms = p->wall_ms;
     if (!recurrence_next(&d->rule, p->wall_ms, &first_ms, err)) return false;
     d->rule.first_ms = first_ms;
@@ -150,13 +171,15 @@ static bool propose_message(struct pass *p, const struct registry_item *item, st
 /* Returns false if it has to be tried again. */
 static bool compare_definition(struct pass *p, const struct registry_item *item)
 {
-    struct schedule_definition d;
+    struct schedule_definition d = {0};
     struct err err;
-    json_t *value = json_of(item->value, NULL);
-    bool is_here = schedule_definition_read(&d, value, &err) &&
+    uint64_t hash = hash_bytes(item->value.data, item->value.size, hash_slice(item->vhost));
+    json_t *value = map_u64_get(&p->host->forwarding.schedules.foreign, hash) ? NULL : json_of(item->value, NULL);
+    bool is_here = value && schedule_definition_read(&d, value, &err) &&
                    topology_home_group(p->host->broker->params.topology, item->vhost, d.exchange) == p->host->id;
     bool is_done = !is_here || propose_message(p, item, &d, &err);
-    if (!is_done) warn(p->host, item->vhost, item->detail, &err);
+    if (!is_here) map_u64_set(&p->foreign, hash, p->host);
+    if (!is_done) warn(p->host, item->vhost, item->detail, err.text);
     schedule_definition_close(&d);
     json_decref(value);
     return is_done;
@@ -173,6 +196,8 @@ static bool compare(struct host *h)
     for (uint64_t cursor = 0; !is_full(&p) && (item = registry_next(t, REGISTRY_PARAMETER, &cursor));)
         if (slice_is(item->name, SCHEDULE_COMPONENT) && !map_u64_get(&p.current, (uintptr_t)item)) is_done &= compare_definition(&p, item);
     map_u64_close(&p.current);
+    map_u64_close(&h->forwarding.schedules.foreign);
+    h->forwarding.schedules.foreign = p.foreign;
     is_done &= !p.proposed && !is_full(&p);
     if (!is_done) host_wake(h);
     return is_done;
@@ -205,4 +230,9 @@ void schedules_tick(struct host *h)
         s->compare_ms = h->broker->now_ms + FORWARD_REPEAT_MS;
     }
     if (schedules_deadline_ms(h) != UINT64_MAX) host_wake(h);
+}
+
+void schedules_close(struct schedules *s)
+{
+    map_u64_close(&s->foreign);
 }

@@ -44,6 +44,8 @@ struct walked_record {
     struct slice bytes;    /* instead of `where`, if the manifest itself has the message */
     uint64_t owner;        /* the ID of its exchange or vhost */
     struct slice resident; /* as in struct walked_message */
+    struct slice rule;     /* of a recurring message, encoded */
+    uint64_t published;    /* its occurrences so far */
 };
 typedef int walk_record_cb(void *arg, const struct walked_record *record, struct err *err);
 

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/utf8.h"
+#include "node/formats/calendar/recurrence.h"
 #include "node/formats/json/base64.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/formats/json/json_properties.h"
@@ -160,4 +161,15 @@ void export_put_user(json_t *line, struct slice stored)
     struct half_owner owner = half_owner_read(stored);
     export_put_name(line, "user", owner.user);
     if (owner.realm != HALF_ANY_REALM) export_put_name(line, "user_backend", slice_str(half_realm_name(owner.realm)));
+}
+
+void export_put_recurrence(json_t *line, struct slice rule, uint64_t published)
+{
+    struct recurrence rest;
+    struct buf encoded = {0};
+    if (!recurrence_decode(rule, &rest)) return;
+    if (rest.count > published) rest.count -= published;
+    recurrence_encode(&encoded, &rest);
+    export_put_base64(line, "recurrence_base64", buf_slice(&encoded));
+    buf_close(&encoded);
 }

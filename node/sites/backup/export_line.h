@@ -31,6 +31,8 @@ void export_put_name(json_t *line, const char *key, struct slice name);
 /* Sets `user` to the owner of a half message or a will, and `user_backend` if a half message has recorded one. */
 void export_put_user(json_t *line, struct slice stored);
 void export_put_base64(json_t *line, const char *key, struct slice bytes);
+/* Adds what is left of the encoded rule of a recurring message, after `published` occurrences. Does nothing without a rule. */
+void export_put_recurrence(json_t *line, struct slice rule, uint64_t published);
 /* Adds a stream's entry, and the filter bits of its batch. */
 void export_put_entry(json_t *line, const struct run_line *batch, struct slice entry);
 /* The same for one message, unless it can be rebuilt from `content`. */

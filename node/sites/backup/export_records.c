@@ -1,5 +1,6 @@
 /* Exports the messages that are in no queue. Those that are being forwarded get the form in which their targets would
  * have received them, such as a dead letter with x-death. */
+#include "node/formats/calendar/recurrence.h"
 #include "node/queue/leader/death.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/pending_kind.h"
@@ -98,6 +99,7 @@ static int export_record(void *arg, const struct walked_record *record, struct e
     if (r->marks && !is_after_fork(r->marks, record)) return 0;
     if (!is_pending && record->owner < topology_vhost_id(e->backup->topology, record->vhost))
         return 0; /* Its vhost is deleted. */
+    if (recurrence_is_defined(record->rule)) return 0; /* The definitions have its message. */
     int code = read_record(e, record, &content, err);
     if (code) return export_skip_damage(e, code, NULL, true);
     bool is_delayed =
@@ -109,6 +111,7 @@ static int export_record(void *arg, const struct walked_record *record, struct e
     uint64_t due_ms = record->kind == CONTENT_POSTPONED ? record->due_wall_ms : e->backup->index.taken_at_ms;
     if (record->user.data) export_put_user(line, record->user);
     if (is_delayed) json_put(line, "due_at_ms", json_number(due_ms));
+    export_put_recurrence(line, record->rule, record->published);
     return export_write_message(e, NULL, line, &content, err);
 }
 

@@ -273,7 +273,8 @@ def check_recurring(c: Any) -> None:
     for message in [receiver.receive() for _ in range(3)]:
         equal((message.body, message.properties, message.expiry_time, message.ttl), ("properties", {"colour": "red"}, 0, 60))
     transaction = Transaction(c)
-    transaction.proton.send(sender.link, Message(body="annotations", annotations={symbol("x-opt-delivery-repeat"): 1}))
+    transaction.proton.send(sender.link, Message(body="annotations", annotations={symbol("x-opt-delivery-repeat"): 1,
+                                                                                  symbol("x-opt-delivery-period"): 1}))
     transaction.proton.send(sender.link, Message(body="cron", id="ID:job", properties={"AMQ_SCHEDULED_CRON": "0 0 1 1 *"}))
     c.wait(lambda: not sender.link.queued)
     equal(transaction.end(transaction.proton.commit), "committed")
@@ -281,9 +282,12 @@ def check_recurring(c: Any) -> None:
         equal((message.body, "x-opt-delivery-repeat" in (message.annotations or {})), ("annotations", False))
     sender.send(Message(body="period", properties={"AMQ_SCHEDULED_PERIOD": 20}))
     equal(receiver.receive().body, "period")
+    sender.send(Message(body="a repeat alone has no effect", properties={"AMQ_SCHEDULED_REPEAT": 3}))
+    equal(receiver.receive().properties, {"AMQ_SCHEDULED_REPEAT": 3})
     removal = Message(properties={"AMQ_SCHEDULER_ACTION": "REMOVE", "scheduledJobId": "ID:job"})
     equal([sender.send(removal, error_states=[]).remote_state == Delivery.ACCEPTED for _ in range(2)], [True, False])
-    for invalid in {"AMQ_SCHEDULED_CRON": "daily"}, {"AMQ_SCHEDULED_REPEAT": -1}, {"AMQ_SCHEDULER_ACTION": "BROWSE"}:
+    endless = {"AMQ_SCHEDULED_REPEAT": -1, "AMQ_SCHEDULED_PERIOD": 1}
+    for invalid in {"AMQ_SCHEDULED_CRON": "daily"}, endless, {"AMQ_SCHEDULER_ACTION": "BROWSE"}:
         equal(send_anonymously(c, "again", QUEUE, "refused", **invalid), UNSUPPORTED)
     equal(drain(c, receiver), [])
 

@@ -39,6 +39,10 @@ static struct walked_record describe(const struct queue_machine *m, const struct
     record.exchange = d->destination;
     record.targets = pending_list_targets(m, d, targets);
     if (message->name.kind == CONTENT_POSTPONED) record.due_wall_ms = pending_due_wall_ms(m, d);
+    if (d->recurring) {
+        record.rule = d->recurring->rule;
+        record.published = d->recurring->published;
+    }
     return record;
 }
 

@@ -2,6 +2,7 @@
 
 #include "node/formats/message/table.h"
 #include "node/queue/machine/forwarding/private.h"
+#include "node/queue/machine/forwarding/recurring.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/scheduled.h"
 
@@ -76,7 +77,7 @@ static bool has_messages(const struct queue_machine *m, const struct command_sch
 {
     uint8_t space[KEY_MAX];
     if (!queue_machine_postponed_by(m, c->vhost, c->exchange)) return false;
-    if (c->exchange.size) return true;
+    if (c->exchange.size || recurring_awaits_queue(m, c->vhost, c->queue)) return true;
     const struct recall_entry *e = recall_find(&m->forwarding->awaited, key_of(space, c->vhost, c->queue));
     return e && !is_outdated(m, e);
 }

@@ -34,7 +34,7 @@ static uint64_t mix(uint64_t sum, uint64_t value)
 void delayed_run_append(struct queue_machine *m, struct delayed_run *run, const struct pending_message *d)
 {
     struct due_key key = {d->due_ms, d->serial};
-    if (run_is_routed(run)) key = (struct due_key){d->trace_position, d->number};
+    if (run_is_routed(run)) key = (struct due_key){d->kind == PENDING_DELAYED ? d->details.occurrence_ms : d->trace_position, d->number};
     uint8_t flags =
         (d->taken ? ENTRY_TAKEN : 0) | (d->was_queued ? ENTRY_WAS_QUEUED : 0) | (d->with_acks ? ENTRY_WITH_ACKS : 0);
     CHECK(d->kind == (run->spilled ? run->spilled->sample->kind : PENDING_DELAYED));
@@ -79,7 +79,9 @@ static void describe(const struct delayed_run *run, const struct resident_messag
     d->kept.content = message->content;
     d->owner = run->owner;
     if (run_is_routed(run)) {
-        d->trace_position = message->key.due_ms;
+        /* A delayed message has left no queue, so it has no trace position. */
+        if (run->spilled->sample->kind == PENDING_DELAYED) d->details.occurrence_ms = message->key.due_ms;
+        else d->trace_position = message->key.due_ms;
         d->number = message->key.serial;
     } else {
         d->due_ms = message->key.due_ms;

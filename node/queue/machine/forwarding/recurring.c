@@ -79,6 +79,17 @@ bool recurring_has_space(struct queue_machine *m, const struct enqueue_marks *ma
     return (replaced && replaced->recurring) || (s ? s->recurring : 0) + earlier < RECURRING_PER_EXCHANGE_MAX;
 }
 
+bool recurring_awaits_queue(const struct queue_machine *m, struct slice vhost, struct slice queue)
+{
+    const struct recurring_state *state = &m->forwarding->delayed.recurring;
+    for (size_t i = 0; i < state->count; i++) {
+        const struct pending_message *d = state->heap[i];
+        if (d->destination.size || d->recurring->time_ms == RECURRENCE_NEVER || !slice_equal(d->vhost, vhost)) continue;
+        if (slice_equal(rule_of(d).routing_key, queue)) return true;
+    }
+    return false;
+}
+
 /* --- occurrences --- */
 
 static struct pending_message *create_occurrence(struct queue_machine *m, const struct pending_message *d)

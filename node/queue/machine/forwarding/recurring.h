@@ -40,6 +40,8 @@ void recurring_unlink(struct queue_machine *m, struct pending_message *d);
 struct pending_message *recurring_find(const struct queue_machine *m, uint64_t serial);
 /* Returns whether the exchange in `marks` can take the command's message, after `earlier` ones of the same transaction. */
 bool recurring_has_space(struct queue_machine *m, const struct enqueue_marks *marks, uint64_t earlier);
+/* Returns whether the default exchange has a recurring message for the queue, with an occurrence left. */
+bool recurring_awaits_queue(const struct queue_machine *m, struct slice vhost, struct slice queue);
 /* Schedules an additional occurrence for now. */
 void recurring_send(struct queue_machine *m, const struct pending_message *d);
 /* Applies COMMAND_RECUR, which lies in `chunk`. */

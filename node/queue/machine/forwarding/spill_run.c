@@ -12,10 +12,9 @@ static bool accepts_kind(uint8_t kind)
            kind == PENDING_ABANDONED;
 }
 
-/* The entry of a retry has no space for a trace position, and no entry has any for the time of an occurrence. */
+/* The entry of a retry has no space for a trace position. */
 bool spill_accepts(const struct pending_message *d)
 {
-    if (d->kind == PENDING_DELAYED && d->details.occurrence_ms) return false;
     return accepts_kind(d->kind) && (d->number || !d->is_traced);
 }
 
