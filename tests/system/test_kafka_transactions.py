@@ -262,14 +262,9 @@ def end_with_version_1(client: Connection, identity: dict[str, Any], commits: bo
     return struct.unpack(">8xh", client.exchange(frame))[0]
 
 
-def name_software(client: Connection) -> None:
-    client.exchange(struct.pack(">hhihx", 18, 3, 0, -1) + b"\13librdkafka\2b\0")
-
-
 def test_unknown_outcomes() -> None:
     """A commit whose outcome is forgotten gets an error that neither librdkafka nor franz-go takes for a failure"""
     with serving_stream() as node, Connection(node.kafka) as client:
-        name_software(client)
         producer = Producer(client)
         first = producer.identity
         producer.transact(b"committed", True)
@@ -301,16 +296,24 @@ def test_abort_after_a_timeout() -> None:
         wait_for_values(node.kafka, [b"again", b"new"], partitions=1)
 
 
-def test_only_kafkajs_need_not_repeat() -> None:
-    """On a new connection, an EndTxn like that of kafkajs takes effect at once, but one of librdkafka may be late"""
+def test_end_after_asking_for_the_coordinator() -> None:
+    """An EndTxn takes effect at once if its connection has just named the coordinator, but never in a later transaction"""
+    def begin() -> None:
+        assert ask(client, "AddOffsetsToTxn", **producer.identity, group="workers")["error"] == 0
+
+    def find_coordinator(connection: Connection) -> None:
+        assert struct.unpack_from(">8xh", connection.exchange(struct.pack(">hhihh7sb", 10, 2, 0, -1, 7, b"billing", 1))) == (0,)
+
     with serving_stream() as node, Connection(node.kafka) as client:
         producer = Producer(client)
-        for is_named, errors in (False, [0]), (True, [CONCURRENT, 0]):
-            assert ask(client, "AddOffsetsToTxn", **producer.identity, group="workers")["error"] == 0
-            with Connection(node.kafka) as new:
-                if is_named:
-                    name_software(new)
-                assert [end_with_version_1(new, producer.identity, True) for _ in errors] == errors
+        with Connection(node.kafka) as slow, Connection(node.kafka) as silent, Connection(node.kafka) as new:
+            begin()
+            find_coordinator(slow)
+            find_coordinator(new)
+            assert end_with_version_1(new, producer.identity, True) == 0
+            begin()
+            assert [end_with_version_1(late, producer.identity, True) for late in (slow, silent)] == [CONCURRENT] * 2
+            assert ask(client, "DescribeTransactions", names=["billing"])["found"][0]["state"] == "Ongoing"
 
 
 @pytest.mark.extended

@@ -10,7 +10,8 @@
 
 enum { LATE_PERCENT = 4, MISHAP_PERMILLE = 8, STALE_MEMBER_PERCENT = 10, OFFSETS_PERCENT = 60 };
 enum { VALUE_BYTES = 300, RIVAL_GAP_MS = 2000, CLOCK_SLACK_MS = 100 };
-enum { API_VERSIONS_NAME_SOFTWARE = 3, END_AFTER_LIBRDKAFKA = 2 }; /* first versions */
+enum { FIND_HAS_KEY_TYPE = 1, END_AFTER_LIBRDKAFKA = 2 }; /* first versions */
+enum { KEY_OF_TRANSACTION = 1 };
 
 static void take_new_id(struct transactor *p)
 {
@@ -62,6 +63,8 @@ static void begin(struct transactor *p)
     p->stale_member = NULL;
     p->offsets_answered_on = 0;
     p->has_sent_end = false;
+    p->found_on = 0;
+    p->finds_coordinator = p->is_kafkajs || random_percent(p->c.s->random, 30);
     KAFKA_TRACE(&p->c, "begins transaction %u of %s in epoch %d", p->transaction->number, p->id->name, p->epoch);
 }
 
@@ -146,9 +149,9 @@ static void act(struct kafka_client *c)
         start_over(p, false);
         return;
     }
-    if (p->step == ENDING && !p->raises_epochs && !p->is_kafkajs && p->named_on != c->connection_number) {
-        kafka_client_send(c, KAFKA_API_API_VERSIONS, API_VERSIONS_NAME_SOFTWARE,
-                          &(struct kafka_api_versions_request){slice_str("sim"), slice_str("1")});
+    if (p->step == ENDING && p->finds_coordinator && p->found_on != c->connection_number) {
+        struct kafka_find_coordinator_request request = {.key = slice_str(p->id->name), .key_type = KEY_OF_TRANSACTION};
+        kafka_client_send_up_to(c, KAFKA_API_FIND_COORDINATOR, FIND_HAS_KEY_TYPE, KAFKA_FIND_COORDINATOR_BATCHED - 1, &request);
         return;
     }
     transactor_send(p);
@@ -307,10 +310,15 @@ static void on_ended(struct transactor *p, const struct kafka_end_txn_response *
     finish_step(p);
 }
 
+static void on_found(struct transactor *p, int error)
+{
+    if (kafka_client_accept(&p->c, error)) p->found_on = p->c.connection_number;
+}
+
 static void receive(struct kafka_client *c, const struct sent_request *request, const union kafka_response_body *body)
 {
     struct transactor *p = (struct transactor *)c;
-    if (request->header.key == KAFKA_API_API_VERSIONS) p->named_on = c->connection_number;
+    if (request->header.key == KAFKA_API_FIND_COORDINATOR) on_found(p, body->find_coordinator.coordinator.error);
     else if (p->step == INITIALIZING) on_initialized(p, request->sent_ms, &body->init_producer_id);
     else if (p->step == ADDING_PARTITIONS) on_added(p, error_of(&body->add_partitions));
     else if (p->step == PRODUCING) on_produced(p, &body->produce);

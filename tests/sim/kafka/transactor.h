@@ -22,11 +22,11 @@ struct transactor {
     enum transactor_step step;
     unsigned gap_ms, timeout_ms, abort_percent;
     bool has_committed_last;
-    unsigned named_on; /* the number of the last connection on which it has named its software, or 0 */
+    unsigned found_on; /* the number of the connection that has named the coordinator for its next EndTxn, or 0 */
 
     /* The present epoch. */
     bool raises_epochs; /* It follows KIP-890. */
-    bool is_kafkajs;    /* It uses version 1, does not name its software, and never repeats an EndTxn. */
+    bool is_kafkajs;    /* It uses version 1, asks for the coordinator before an EndTxn, and never repeats that. */
     int64_t producer_id;
     int16_t epoch;
     uint64_t granted_ms;
@@ -41,7 +41,7 @@ struct transactor {
     struct {
         uint32_t first_id, count;
     } batches[SIM_PARTITIONS_MAX];
-    bool wants_offsets, commits, has_sent_end;
+    bool wants_offsets, commits, finds_coordinator, has_sent_end;
     const struct member_identity *stale_member; /* If it is not NULL, the offsets are for this member of group 0. */
     unsigned offsets_answered_on; /* the number of the last connection that has answered for its offsets, or 0 */
 };

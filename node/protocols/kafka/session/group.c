@@ -2,6 +2,8 @@
 #include "node/protocols/kafka/session/group.h"
 
 #include "base/utf8.h"
+#include "node/protocols/kafka/session/brokers.h"
+#include "node/protocols/kafka/session/core.h"
 #include "node/protocols/kafka/session/transaction.h"
 
 enum { STEP_BEGIN, STEP_AUTHORIZE, STEP_PREPARE, STEP_WAIT, STEP_BUSY, STEP_FINISH };
@@ -173,8 +175,6 @@ static bool find_one(struct kafka_session *s, struct kafka_request *r, struct sl
     enum rule_result result = key_type == KEY_OF_GROUP ? kafka_group_authorize(s, AUTH_READ, key, &found->error)
                                                        : kafka_transaction_authorize(s, key, &found->error);
     if (result == RULE_WAIT) return false;
-    if (result == RULE_DONE && found->error)
-        found->error_message = slice_str("transactions require Warren 1.2 on all nodes; finish the upgrade first");
     if (found->error == KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
         found->error_message =
             slice_str("Transactional ID authorization failed: the user's write permission must match the ID");
@@ -190,14 +190,44 @@ static bool find_one(struct kafka_session *s, struct kafka_request *r, struct sl
     return true;
 }
 
+/* kafkajs cannot repeat an EndTxn, but it asks for the coordinator before each one. So this connection learns which
+ * transaction is open, and offers itself. That is safe with any client, because an EndTxn that follows the response cannot
+ * be for an earlier transaction. Clients that name their software all repeat an EndTxn, and need not pay for the hop. */
+static enum kafka_progress offer_this_connection(struct kafka_session *s, struct kafka_request *r)
+{
+    enum kafka_progress progress = kafka_transaction_run(s);
+    if (progress != KAFKA_DONE) return progress;
+    struct kafka_brokers brokers;
+    kafka_brokers_list(s, &brokers);
+    const struct kafka_metadata_broker *self = &brokers.items[0];
+    struct kafka_coordinator found = {.node_id = self->node_id, .host = self->host, .port = self->port};
+    int16_t error = kafka_transaction_call(s)->error;
+    if (error && error != KAFKA_TRANSACTIONAL_ID_NOT_FOUND)
+        found = (struct kafka_coordinator){.error = KAFKA_COORDINATOR_NOT_AVAILABLE, .node_id = -1, .port = -1};
+    return kafka_respond(s, r, &(struct kafka_find_coordinator_response){.coordinator = found});
+}
+
+static enum kafka_progress find_only_key(struct kafka_session *s, struct kafka_request *r)
+{
+    const struct kafka_find_coordinator_request *request = &r->body.find_coordinator;
+    struct kafka_find_coordinator_response response = {0};
+    if (r->step == STEP_FINISH) return offer_this_connection(s, r);
+    if (!find_one(s, r, request->key, &response.coordinator)) return kafka_wait_for_rule(s);
+    if (response.coordinator.error || request->key_type != KEY_OF_TRANSACTION || s->core->software_name.size)
+        return kafka_respond(s, r, &response);
+    struct kafka_transaction_call *call =
+        kafka_transaction_begin(s, KAFKA_GROUP_OP_DESCRIBE_TRANSACTION, &(struct kafka_transactional_producer){request->key});
+    if (kafka_is_cut_off(s)) call->error = KAFKA_NOT_COORDINATOR;
+    r->step = STEP_FINISH;
+    return offer_this_connection(s, r);
+}
+
 /* Each call handles one key. */
 static enum kafka_progress find_coordinator(struct kafka_session *s, struct kafka_request *r)
 {
     const struct kafka_find_coordinator_request *request = &r->body.find_coordinator;
     struct kafka_find_coordinator_response response = {0};
-    if (r->version < KAFKA_FIND_COORDINATOR_BATCHED)
-        return find_one(s, r, request->key, &response.coordinator) ? kafka_respond(s, r, &response)
-                                                                   : kafka_wait_for_rule(s);
+    if (r->version < KAFKA_FIND_COORDINATOR_BATCHED) return find_only_key(s, r);
     if (!r->state) r->state = kafka_arena_alloc(&r->arena, request->keys.count, sizeof(struct kafka_coordinator));
     response.coordinators.items = r->state;
     response.coordinators.count = request->keys.count;

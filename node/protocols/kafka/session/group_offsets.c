@@ -4,6 +4,7 @@
 #include "node/protocols/kafka/session/transaction.h"
 
 enum { PARTITIONS_PER_STEP = 64 };
+enum { KAFKAJS_TXN_OFFSET_COMMIT = 1 }; /* Its highest version. */
 
 static void list_partitions(struct kafka_group_work *w, const struct kafka_topic_partitions *topics, uint32_t count)
 {
@@ -156,9 +157,10 @@ static enum kafka_progress finish_txn_commit(struct kafka_group_work *w)
 {
     if (w->error == KAFKA_CONCURRENT_TRANSACTIONS || reader_left(&w->reply)) w->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
     if (w->error == KAFKA_PRODUCER_FENCED) w->error = KAFKA_INVALID_PRODUCER_EPOCH;
-    /* kafkajs knows the coordinator's errors under other names than it retries, so this is the only one that it repeats. */
+    /* kafkajs knows the coordinator's errors under other names than it retries, so this is the only one that it repeats.
+     * Other clients repeat it too. */
     bool is_temporary = w->error == KAFKA_COORDINATOR_LOAD_IN_PROGRESS || w->error == KAFKA_NOT_COORDINATOR;
-    if (is_temporary && kafka_transaction_is_of_kafkajs(w->session, w->request)) w->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    if (is_temporary && w->request->version == KAFKAJS_TXN_OFFSET_COMMIT) w->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     return finish_commit(w);
 }
 

@@ -3,7 +3,6 @@
 
 #include "base/map.h"
 #include "base/utf8.h"
-#include "node/protocols/kafka/session/core.h"
 
 enum stage { STAGE_AUTHORIZE, STAGE_ASK, STAGE_WAIT, STAGE_ANSWERED, STAGE_TELL, STAGE_DONE };
 enum { ATTEMPTS_MAX = 4 };    /* after which the client has to ask again */
@@ -55,11 +54,6 @@ enum rule_result kafka_transaction_authorize(struct kafka_session *s, struct sli
     bool is_denied = rule_is_denied(result, &refusal) && !s->refresh_failed;
     *error = is_denied ? KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_NOT_COORDINATOR;
     return result;
-}
-
-bool kafka_transaction_is_of_kafkajs(const struct kafka_session *s, const struct kafka_request *r)
-{
-    return r->version == 1 && !s->core->software_name.size;
 }
 
 struct kafka_transaction_call *kafka_transaction_call(const struct kafka_session *s)
@@ -231,14 +225,16 @@ static enum stage take_answer(struct kafka_session *s, struct transactions *t)
 {
     struct kafka_transaction_call *call = &t->call;
     call->reply = reader_of(buf_slice(&t->reply));
-    if (kafka_group_op_only_reads(call->op)) return STAGE_DONE;
+    bool describes = call->op == KAFKA_GROUP_OP_DESCRIBE_TRANSACTION;
+    if (kafka_group_op_only_reads(call->op) && !describes) return STAGE_DONE;
     call->has_summary = kafka_transaction_summary_next(&call->reply, &call->summary);
     if (call->has_summary)
         t->view = (struct coordinator_view){call->summary.state == KAFKA_TRANSACTION_OPEN, is_for_offsets(call),
                                             call->summary.serial, call->summary.instance};
+    if (describes) return STAGE_DONE;
     if (!call->error) plan_shares(s, t);
     if (call->error != KAFKA_TRANSACTION_OUTDATED) return call->error ? STAGE_DONE : STAGE_TELL;
-    bool may_correct = call->op == KAFKA_GROUP_OP_END_TRANSACTION ? call->is_sent_once : !is_for_offsets(call);
+    bool may_correct = call->op != KAFKA_GROUP_OP_END_TRANSACTION && !is_for_offsets(call);
     call->error = may_correct && t->attempts < ATTEMPTS_MAX ? KAFKA_OK : KAFKA_CONCURRENT_TRANSACTIONS;
     return call->error ? STAGE_DONE : STAGE_ASK;
 }

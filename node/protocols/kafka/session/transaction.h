@@ -16,8 +16,7 @@ struct kafka_transaction_call {
     uint8_t op;          /* enum kafka_group_op */
     uint32_t raft_group; /* 0: the coordinator. A call to another Raft group checks no permission. */
     struct kafka_transaction_step step;
-    struct buf parts;   /* become the step's items */
-    bool is_sent_once; /* The client ends its epoch instead of repeating this EndTxn, so no later transaction can get it. */
+    struct buf parts; /* become the step's items */
 
     int16_t error;       /* Once it is set, the call does nothing more. */
     struct reader reply; /* It is valid until the next call begins, and so is the summary. */
@@ -39,10 +38,6 @@ struct kafka_transaction_step kafka_transaction_share_step(struct kafka_session 
 /* Returns whether this connection has added the stream to the transaction of a producer with its own epoch. */
 bool kafka_transaction_has_added(const struct kafka_session *s, const struct kafka_transactional_producer *producer,
                                  uint64_t stream);
-
-/* Returns whether an EndTxn or a TxnOffsetCommit looks like one of kafkajs, which uses version 1 and does not name its
- * software. Other clients have later versions, or name their software on each connection (KIP-511). */
-bool kafka_transaction_is_of_kafkajs(const struct kafka_session *s, const struct kafka_request *r);
 
 /* Checks a transactional ID, and the write permission on a queue of that name. Sets `error` unless it waits. */
 enum rule_result kafka_transaction_authorize(struct kafka_session *s, struct slice id, int16_t *error);

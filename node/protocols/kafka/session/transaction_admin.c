@@ -103,7 +103,7 @@ enum kafka_progress kafka_describe_transactions(struct kafka_session *s, struct 
     if (progress != KAFKA_DONE) return progress;
     struct kafka_transaction_call *call = kafka_transaction_call(s);
     struct kafka_described_transaction found = {call->error, {ids->items[r->step], -1, -1}};
-    if (!call->error && kafka_transaction_summary_next(&call->reply, &call->summary)) {
+    if (call->has_summary) {
         found = describe(r, &call->summary);
         add_partitions(s, r, call->summary.parts, &found);
     }

@@ -126,7 +126,6 @@ enum kafka_progress kafka_end_txn(struct kafka_session *s, struct kafka_request 
             kafka_transaction_begin(s, KAFKA_GROUP_OP_END_TRANSACTION, &request->producer);
         call->step.outcome = request->commits ? KAFKA_TRANSACTION_COMMITTED : KAFKA_TRANSACTION_ABORTED;
         if (r->version >= KAFKA_END_TXN_RAISES_EPOCH) call->step.flags = KAFKA_STEP_HAS_OWN_EPOCH;
-        call->is_sent_once = kafka_transaction_is_of_kafkajs(s, r);
         r->step = STEP_RUN;
     }
     enum kafka_progress progress = kafka_transaction_run(s);
