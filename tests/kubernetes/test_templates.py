@@ -37,7 +37,8 @@ def test_chart_files():
 def test_kafka_address():
     """With a Kafka listener, all nodes advertise the Service, unless the operator has chosen an address"""
     listener, advertised = "kafka.listeners.tcp.1 = 9092\n", b"\nkafka.advertised_host = warren.shop.svc.cluster.local\n"
-    for extra, expected in ("", False), (listener, True), (listener + "kafka.advertised_host = kafka.example.com", False):
+    for extra, expected in (("", False), (listener, True), (listener + "kafka.advertised_host = kafka.example.com", False),
+                            (listener + "kafka.proxy_protocol = true", False)):
         files = render({"extraConfiguration": extra}, "--namespace=shop")["Secret", "warren-config"]["data"]
         comparing.equal(advertised in base64.b64decode(files["warren.conf"]), expected, extra)
 

@@ -141,6 +141,8 @@ def test_mistakes() -> None:
     """What people write wrong into the list of servers is named, before any server is touched"""
     listed = "a ansible_host=127.0.0.1 ansible_port={port} warren_id=1\n"
     inventory, port = pathlib.Path(os.environ["TMPDIR"], "servers.ini"), free_base_port()
+    advertising = inventory.with_name("settings.conf")
+    advertising.write_text("kafka.advertised_host = kafka.example.com\n")
     for text, word, wanted, code in (
             ("", "up", "no servers in the group [warren]", 64),
             (listed + "a warren_id=2\n", "up", "a is listed twice", 64),
@@ -159,6 +161,8 @@ def test_mistakes() -> None:
             (listed + "b warren_id=2 warren_zone=$(HOME)\n", "up", "warren_zone must not contain", 64),
             (listed + "[all:vars]\nwarren_mode=master\n", "up", "warren_mode must be balance or warren", 64),
             (listed + "[haproxy]\na warren_haproxy_listen_kafka=*:9093\n", "up", "a: set warren_kafka_address", 64),
+            (listed + f"[haproxy]\na warren_haproxy_listen_kafka=*:9093\n[all:vars]\nwarren_settings={advertising}\n", "up",
+             "cannot read the state of these servers", 1),
             (listed + "[haproxy]\na warren_floating_address=mq\n", "up", "must be an IPv4 address", 64),
             (listed + "[haproxy]\na warren_floating_address=127.0.0.9\n", "up", "needs a second server", 64),
             (listed + "[haproxy]\na\nb\n[all:vars]\nwarren_floating_address=127.0.0.1/8\n", "up", "belongs to a", 64),

@@ -81,7 +81,7 @@ mqtt.listeners.ssl.1 = {{ int $v.containerPorts.mqttTls }}
 web_mqtt.tcp.port = {{ int $v.containerPorts.webMqtt }}
 {{- end }}
 {{- $extra := include "warren.render" (list . ($v.extraConfiguration | default "")) }}
-{{- if and (contains "kafka.listeners." $extra) (not (contains "kafka.advertised_" $extra)) }}
+{{- if and (contains "kafka.listeners." $extra) (not (regexMatch "kafka[.](advertised_|proxy_protocol *= *true)" $extra)) }}
 
 kafka.advertised_host = {{ include "warren.fullname" . }}.{{ include "warren.domain" . }}
 {{- end }}

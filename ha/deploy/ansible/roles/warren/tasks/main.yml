@@ -23,7 +23,9 @@
       otherwise: warren_zone must not contain ' or $(
     - good: "{{ warren_own_mode in ['balance', 'warren'] }}"
       otherwise: warren_mode must be balance or warren
-    - good: "{{ not warren_proxies_kafka or warren_kafka_address is search('.:[0-9]+$') }}"
+    - good: >-
+        {{ not warren_proxies_kafka or warren_kafka_address is search('.:[0-9]+$')
+        or (warren_settings | length > 0 and lookup('file', warren_settings) is search('(?m)^ *kafka[.]advertised_')) }}
       otherwise: set warren_kafka_address to the HOST:PORT at which Kafka clients reach HAProxy
     - good: "{{ warren_is_witness or warren_witness | lower in ['false', 'no', 'off', '0'] }}"
       otherwise: warren_witness must be true or false
