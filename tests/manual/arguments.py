@@ -28,6 +28,7 @@ UNDOCUMENTED = {
     "x-opt-shovel-name", "x-opt-shovel-type", "x-opt-shovelled-by", "x-opt-shovelled-timestamp",    # set by AMQP 1.0 shovels
     "x-bound-from", "x-downstream-id", "x-downstream-name", "x-downstream-vhost", "x-internal-purpose",    # set by federation links
     "x-warren-exchange", "x-warren-properties", "x-warren-routing-key",     # never leave the node (node/formats/message/origin.h)
+    "x-created",    # set by Warren in the stored value of a schedule
     "x-owner", "x-warren-replays", "x-warren-last-batch", "x-warren-stream-end",    # set by Warren for its own shovels and federation links
     "x-warren-offset", "x-warren-park", "x-warren-unroutable",
     "x-event", "x-jms-topic", "x-lvc", "x-riak", "x-rtopic", "x-script",    # exchange types that an import skips

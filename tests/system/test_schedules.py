@@ -210,6 +210,22 @@ def test_plan_and_apply(tmp_path):
         assert api.get("/parameters/schedule") == []
         ctl("apply", file)
         kit.wait_for("the schedule", lambda: list(listed(api)) == ["report"])
+        ctl("plan", file)
+        assert api.get("/definitions")["parameters"][0]["value"] == parameter["value"]
+        assert api.get("/parameters/schedule/%2F/report")["value"] == parameter["value"]
+        parameter["value"]["count"] = 2
+        file.write_text(json.dumps({"parameters": [parameter]}))
+        assert "x-created" not in str(ctl("plan", file, code=2))
+
+
+def test_set_again():
+    """A schedule that is deleted and at once set again begins again"""
+    with kit.cluster(nodes=1) as cluster:
+        api = set_up(cluster.nodes[0])
+        for _ in range(2):
+            define(api, "once", {"interval-ms": 100, "count": 1})
+            take_times(cluster.nodes[0], 1)
+            api.delete("/parameters/schedule/%2F/once")
 
 
 def wait_late(api, name):

@@ -96,6 +96,8 @@ def definitions(folder: Path, index: Path | None = None) -> Summary:
     for parameter in document["parameters"]:
         if isinstance(parameter["value"], dict) and LINK_OWNER_KEY in parameter["value"]:
             parameter["owner"] = parameter["value"].pop(LINK_OWNER_KEY)
+        if parameter["component"] == "schedule" and isinstance(parameter["value"], dict):
+            parameter["value"].pop("x-created", None)       # as in node/formats/json/schedule_definition.h
     document["parameters"] += [{"vhost": vhost, "component": "vhost-limits", "name": "limits", "value": value}
                                for vhost, value in limits.items()]
     document["origin"] = next((entry["value"] for entry in document["global_parameters"] if entry["name"] == "internal_cluster_id"), None)

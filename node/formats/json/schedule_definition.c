@@ -29,6 +29,7 @@ static const struct key {
             {"count", JSON_INTEGER, 1, INT32_MAX},
             {"end", JSON_STRING, 1, UINT8_MAX},
             {"missed", JSON_STRING, 1, UINT8_MAX},
+            {SCHEDULE_CREATED_KEY, JSON_INTEGER, 1, INT64_MAX},
             {LINK_OWNER_KEY, JSON_STRING, 1, INT32_MAX}};
 
 static enum err_code check_key(const char *name, const json_t *value, struct err *err)
@@ -125,6 +126,15 @@ void schedule_definition_close(struct schedule_definition *d)
 {
     buf_close(&d->properties);
     buf_close(&d->payload);
+}
+
+json_t *schedule_definition_keep_creation(json_t *value, const json_t *stored)
+{
+    json_t *copy = json_copy(value), *created = json_object_get(stored, SCHEDULE_CREATED_KEY);
+    json_decref(value);
+    if (created) json_object_set(copy, SCHEDULE_CREATED_KEY, created);
+    else json_object_del(copy, SCHEDULE_CREATED_KEY);
+    return copy;
 }
 
 /* The registry sorts the keys, so the owner comes last. A header of that name is followed by more than its value and one brace. */

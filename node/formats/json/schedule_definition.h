@@ -7,6 +7,9 @@
 #include "node/formats/calendar/recurrence.h"
 #include "router/link_owner.h"
 
+/* The node adds this member to a stored value, and never shows it. A schedule that is deleted and set again thereby gets another
+ * version, so it begins again even if the leader has not seen it missing. */
+#define SCHEDULE_CREATED_KEY "x-created"
 enum { SCHEDULES_PER_VHOST_MAX = 1000 };
 
 struct schedule_definition {
@@ -21,6 +24,8 @@ bool schedule_definition_read(struct schedule_definition *d, const json_t *value
 /* Frees the properties and the payload. */
 void schedule_definition_close(struct schedule_definition *d);
 
+/* Returns a copy of `value` with the time of creation that `stored` has, if any. Moves `value`; `stored` can be NULL. */
+json_t *schedule_definition_keep_creation(json_t *value, const json_t *stored);
 /* Returns the hash of a stored value without its owner, so that a schedule continues when it gets another one. Unless `owner` is NULL,
  * sets it to a new JSON string, or to NULL if there is none. It does not parse the rest of the value. */
 uint64_t schedule_definition_version(struct slice stored, json_t **owner);

@@ -2,6 +2,7 @@
 #include "node/access/auth/auth.h"
 #include "node/access/auth/scram.h"
 #include "node/formats/json/json_amqp.h"
+#include "node/formats/json/schedule_definition.h"
 #include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
 #include "node/http/definitions/definitions.h"
@@ -228,7 +229,9 @@ static void import_vhost_limits(struct import *i, struct slice vhost, const json
 static void set_parameter(struct import *i, struct item_name name, json_t *value, struct slice named_owner)
 {
     struct request *r = i->request;
-    json_t *stored = item_get(r->http, name), *unchanged = link_with_owner(value, link_owner(stored));
+    json_t *stored = item_get(r->http, name);
+    if (slice_is(name.name, SCHEDULE_COMPONENT)) value = schedule_definition_keep_creation(value, stored);
+    json_t *unchanged = link_with_owner(value, link_owner(stored));
     /* A policymaker's export may have placeholders for passwords. They must never replace the stored ones. */
     bool is_unchanged = secrets_restore(unchanged, stored) && json_equal(stored, unchanged);
     json_t *whole = json_deep_copy(is_unchanged ? stored : value);

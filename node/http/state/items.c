@@ -13,6 +13,7 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/shard/client_memory.h"
+#include "replication/sys/clock.h"
 #include "router/internal_state.h"
 #include "router/json.h"
 #include "router/link_owner.h"
@@ -313,6 +314,12 @@ bool item_set_quietly(struct request *r, struct item_name n, json_t *value, stru
 {
     struct buf canonical = {0};
     struct topology_command c;
+    if (is_schedule(n)) {
+        json_t *stored = item_get(r->http, n);
+        value = schedule_definition_keep_creation(value, stored);
+        if (!stored) json_object_set_new(value, SCHEDULE_CREATED_KEY, json_number(clock_wall_ms()));
+        json_decref(stored);
+    }
     bool ok = item_command(r->http, n, value, &canonical, &c, why) && change_item(r, n, &c, why);
     buf_close(&canonical);
     return ok;
@@ -445,6 +452,8 @@ json_t *item_json(enum registry_kind kind, const json_t *item)
         json_put(o, "value", link_with_owner(value, (struct slice){0}));
     else if (shape->nested) json_object_set(o, "value", value);
     else json_object_update_missing(o, value);
+    if (is_schedule((struct item_name){kind, .name = json_text(item, "name")}))
+        json_object_del(json_object_get(o, "value"), SCHEDULE_CREATED_KEY);
     if ((kind == REGISTRY_POLICY || kind == REGISTRY_OPERATOR_POLICY)) {
         if (!json_object_get(o, "priority")) json_put(o, "priority", json_integer(0));
         if (!json_object_get(o, "apply-to")) json_put(o, "apply-to", json_string("all"));
