@@ -194,12 +194,17 @@ static void enlarge_disks(struct world *w)
 }
 
 /* A full disk keeps so much that the check of its bound applies, which shows that the node takes no more. */
+static void fill_disk(struct sim_node *n)
+{
+    disk_leave_room(n->disk, n->disk_limit / 8 * 7);
+}
+
 static void fall_sick(struct check *c)
 {
     struct sim_node *n = c->sick;
     uint64_t end_ms = swarm_now_ms(c->s) + SICK_MS;
     world_say(c->s->w, "node %u gets %s", n->id, sickness_names[c->sickness]);
-    if (c->sickness == FULL_DISK) disk_leave_room(n->disk, n->disk_limit / 8 * 7);
+    if (c->sickness == FULL_DISK) fill_disk(n);
     if (c->sickness == LOW_MEMORY) n->has_memory_alarm = true;
     if (c->sickness == HANGING_DISK) n->hang_until_ms = end_ms;
     if (c->sickness == FREEZE) n->paused_until_ms = end_ms;
@@ -248,6 +253,7 @@ static void watch_probes(struct check *c)
     uint64_t start_ms = swarm_now_ms(c->s);
     while (!c->s->w->failed && swarm_now_ms(c->s) < start_ms + SICK_MS) {
         tick_probes(c);
+        if (c->sickness == FULL_DISK && !c->sick->room.low) fill_disk(c->sick); /* The operator may have deleted retired replicas. */
         for (struct probe *p = c->probes; p < c->probes + PROBES; p++) watch_probe(c, p, start_ms);
     }
 }
