@@ -6,7 +6,7 @@ import sys
 from . import commands, dry_run
 from .cli import escape, formatters, options, redact, values
 from .cli.call import Call
-from .cli.outcome import OK, SOFTWARE, TEMPORARY, USAGE, BadUsage, Failure, TimedOut, Unreachable
+from .cli.outcome import OK, SOFTWARE, TEMPORARY, USAGE, BadUsage, Failure, Refused, TimedOut, Unreachable
 from .client import local_nodes, target
 
 INTERRUPTED = 130
@@ -114,12 +114,21 @@ def run_command(tool, command, words):
             complain(values.to_json(error.data))
         else:
             complain(error.text if error.bare else f"Error:\n{error.text}")
+            explain_not_found(call, error)
         return error.code
     except (KeyError, TypeError, ValueError) as error:
         if os.environ.get("WARREN_DEBUG"):
             raise
         complain(f"Error:\nunexpected response from the node ({error!r}); set WARREN_DEBUG=1 to see the traceback")
         return SOFTWARE
+
+
+def explain_not_found(call: Call | None, error: Failure) -> None:
+    """A node answers an unknown path like a missing object, which is all that a new command gets from an old node."""
+    if call and isinstance(error, Refused) and error.status == 404 and error.text == "Not Found":
+        from .client.facts import older_version
+        if version := older_version(call.api):
+            complain(escape.line(f"The node runs Warren {version}, and may be too old for this command. Use an upgraded node."))
 
 
 def validate(call):

@@ -86,7 +86,7 @@ def test_every_section_of_the_notes_is_covered():
 @pytest.mark.extended
 def test_definitions(closed):
     """Each affected definition is named, and its harmless neighbour is not"""
-    remote = f"amqp://guest:{PASSWORD}@{closed}"
+    remote = f"amqp://guest:[{PASSWORD}]@{closed}"      # Nodes accept the brackets, but urlsplit does not.
     definitions = {
         "users": [{"name": name, "password": PASSWORD, "tags": tags}
                   for name, tags in (("app", ""), ("viewer", "management"), ("ops", "monitoring"), ("tenant", "policymaker,monitoring"))],
@@ -132,7 +132,8 @@ def test_definitions(closed):
             "policymakers": ["tenant"], "event_bindings": ["events"], "discarding_shovels": ["drops"], "looping_shovels": ["loop"],
             "skipping_shovels": ["skips"], "links_as_guest": ["as-guest"], "links_with_certificates": ["certificate"],
             "links_without_impersonator": ["as-guest"]}
-        assert "Step: To keep discarding them, set delivery-limit to 20." in warrenctl(node, "upgrade", "check", expect=DATA)
+        said = warrenctl(node, "upgrade", "check", expect=DATA)
+        assert 'add "delivery-limit": 20 to the policy' in said and "--accept-changes" in said.splitlines()[-1]
         exits_with(UNAVAILABLE, WARRENCTL, "--url", f"http://ops:{PASSWORD}@{node.host}:{node.http_port}", "upgrade", "check")
 
 
@@ -160,6 +161,7 @@ def test_clients():
             mqtt_kit.logged_in(node, name, clean=False, session_expiry=seconds).close()
         kafka_kit.create_topic(node.kafka, "one", config={"min.insync.replicas": "1"})
         kafka_kit.create_topic(node.kafka, "two", config={"min.insync.replicas": "2"})
+        kafka_kit.create_topic(node.kafka, "__consumer_offsets")
         kafka_kit.commit(node.kafka, "billing", "one", {0: 0})
         with contextlib.closing(Client(node.host, stream_port(cluster, 1))) as client:
             client.create("tracked")
@@ -171,6 +173,7 @@ def test_clients():
             connection.call(1, "basic.consume", queue="auto", no_ack=True)
             assert affected(node) == {"expiring_sessions": ["device"], "kafka_groups": ["billing"], "unreachable_copies": ["two"],
                                       "full_tracking": ["tracked"], "automatic_acknowledgements": ["auto"],
+                                      "offsets_topics": ["__consumer_offsets"],
                                       "local_guests": [f"connections of guest to node {node.name}"]}
 
 
@@ -189,11 +192,22 @@ def test_what_1_2_ignores():
             for _ in range(4):
                 client.send("SEND", {"destination": "/queue/q", "transaction": "t"}, bytes(1 << 20))
             client.call("COMMIT", {"transaction": "t"})
-        assert affected(node) == {"activemq_requests": ["activemq.subscriptionName"], "large_transactions": ["max-storage-bytes"]}
+        assert affected(node) == {"activemq_requests": ["activemq.subscriptionName"], "large_transactions": ["max-storage-bytes"],
+                                  "recurring_messages": ["AMQ_SCHEDULED_CRON"]}
         kit.terminate(node)
         (node.dir / "data/stomp").unlink()      # as if a version without STOMP had written the data
         kit.start(cluster, node)
         assert affected(node) == {"disabled_protocols": [f"STOMP on node {node.name}"]}
+
+
+@pytest.mark.extended
+def test_advice_for_an_old_node():
+    """A new command says that the node is too old, and the plan asks for the backup that a rollback needs"""
+    with old_cluster() as cluster:
+        node, = cluster.nodes
+        for words in ["doctor"], ["unpark_messages", "amq.dlq.orders"]:
+            assert "runs Warren 1.2.0" in exits_with(UNAVAILABLE, WARRENCTL, "--url", url_of(node), *words).stderr
+        assert "warrenctl backup" in exits_with(UNAVAILABLE, WARRENCTL, "--url", url_of(node), "upgrade", "plan").stderr
 
 
 @pytest.mark.extended

@@ -1,8 +1,10 @@
 """What the API tells of nodes and the cluster, in the shape that several commands show."""
 
+import re
 import typing
 
 from ..cli.outcome import Failure, Refused
+from ..version import tool_version
 from .api import Api, path_of
 
 PURPOSES = {"amqp": "AMQP 0-9-1 and AMQP 1.0", "amqp/ssl": "AMQP 0-9-1 and AMQP 1.0 over TLS",
@@ -17,6 +19,16 @@ PROTOCOL_NAMES = {"amqp091": "amqp", "amqp0.9.1": "amqp", "amqp0-9-1": "amqp", "
                   "management": "http", "web-stomp": "http/web-stomp", "web-amqp": "http/web-amqp",
                   "amqp10": "amqp", "amqp1.0": "amqp", "mqtts": "mqtt/ssl", "web-mqtt": "http/web-mqtt",
                   "prometheus": "http/prometheus"}
+
+
+def older_version(api: Api) -> str | None:
+    """Returns the node's version of Warren if it is of an earlier minor release than these tools. A failed request gives None."""
+    try:
+        version = str(api.get("/api/overview").get("warren_version"))
+    except (Failure, AttributeError):
+        return None
+    theirs, ours = ([int(number) for number in re.findall(r"\d+", text)[:2]] for text in (version, tool_version()))
+    return version if theirs and theirs < ours else None
 
 
 def node_of(call, name=None):

@@ -182,7 +182,8 @@ def upgrade(call):
     against = [*objections(call, members), *upgrade_obstacles(call, members)]
     leader = call.api.get("/api/cluster/members").get("leader")
     order = restart_order(members, leader)
-    lines = ["Before the upgrade:", "  warrenctl upgrade check", "  rabbitmqctl export_definitions definitions.json",
+    lines = ["Before the upgrade:", "  warrenctl upgrade check",
+             "  warrenctl backup FOLDER, with the running version's tools; after the last node, only a restore can undo the upgrade",
              "  read docs/operate/upgrade.md of the new version; run mixed versions only for the duration of the upgrade"]
     if (call.api.find("/api/standby") or {}).get("role") == "primary":
         lines += ["  upgrade all nodes of the standby first; this site is the primary"]

@@ -121,8 +121,7 @@ def check_changes(call: Call) -> None:
     for line in report.text.splitlines() if is_refused or not call.quiet else ():
         say(line)
     if is_refused:
-        raise Failure("no node was restarted, because an upgrade to this version affects the objects above. Take the steps that you "
-                      "need, and add --accept-changes for the rest", DATA)
+        raise Failure("no node was restarted, because the upgrade affects the objects above, and --accept-changes is missing", DATA)
 
 
 def restart(call: Call, members: list[Member], journal: Journal) -> Message:

@@ -10,6 +10,8 @@ from .upgrade_survey import Survey, is_old
 
 PAGE = "docs/operate/upgrade.md"
 SHOWN_MAX = 20      # objects of one change. JSON has them all.
+ADVICE = ("The upgrade affects the objects above. Take the steps that you need. Some objects stay listed after their step, "
+          "so add --accept-changes to warrenctl rolling when you are done.")
 
 
 def check_upgrade(call: Call, members: list[Item]) -> Report:
@@ -29,6 +31,7 @@ def check_upgrade(call: Call, members: list[Item]) -> Report:
     lines = [line for change in changes for line in lines_of(change)] or ["The check has found no object that the upgrade affects.", ""]
     lines += ["The check cannot see the following. Read those sections yourself."]
     lines += [line for one in unchecked for line in (f"  {one['manual']}", f"    {one['what']}")]
+    lines += ["", ADVICE] if changes else []
     return Report("\n".join(map(escape.line, lines)), {"changes": changes, "unchecked": unchecked}, DATA if changes else OK)
 
 

@@ -14,7 +14,7 @@ Names = typing.Iterator[str]
 Finder = typing.Callable[[Survey], Names]
 
 BEFORE, DISCARDING, SESSIONS = "before-the-upgrade", "discarding-on-purpose", "sessions-offsets-and-policies"
-PERMISSIONS, COMMITS, SECURITY = "permissions-and-tags", "large-commits-kafkas-copies-and-sub-batches", "security-defaults"
+PERMISSIONS, COMMITS, SECURITY = "permissions-and-tags", "kafka-transactions-and-streams", "security-defaults"
 ACTIVEMQ, LINKS, VERSION_1_0 = "programs-from-activemq", "shovels-and-federation", "clusters-with-the-behaviour-of-10"
 
 # The steps that leave no trace in the API, by their section of the notes.
@@ -24,7 +24,8 @@ UNCHECKED = {
     DISCARDING: "routing keys and headers that match no binding of an exchange that has some, and x-half-checks in future messages",
     SESSIONS: "if-empty, if-unused, x-opt-delivery-* and x-schedule-* headers, and queues that AMQP 1.0 links declare",
     PERMISSIONS: "the tags of users from LDAP, OAuth 2 or an HTTP backend, who sets policies, clear_permissions, and who reads MQTT queues",
-    COMMITS: "the size of transactions, and the compression of sub-batches",
+    COMMITS: "how Kafka's producers handle a failed commit, Kafka's address in HAProxy, Helm or Compose, the size of transactions, "
+             "and the compression of sub-batches",
     SECURITY: "topic permissions for new forwarding, other readers of exports and data files, and spare CPU time for encryption",
     ACTIVEMQ: "requests that are not in a node's last 512 log lines, and the STOMP header expires",
     LINKS: "links on other clusters that connect to this one, and users other than guest that are confined to loopback addresses",
@@ -34,6 +35,7 @@ LACKING_KEYS = {"classic": "delivery-limit dead-letter-strategy target-group-siz
                 "quorum": "ha-mode max-priority queue-mode queue-master-locator".split()}
 STREAM_KEYS = ["max-age", "stream-max-segment-size-bytes", "initial-cluster-size"]
 LOOPBACK = re.compile(r"localhost|::1|(::ffff:)?127(\.\d+){3}")
+LOGIN = re.compile(r"(?<=://)[^/?]*(?=@)")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -117,21 +119,29 @@ def compatibility_keys(survey: Survey) -> Names:
     return (f"node {node}" for node, keys in survey.configurations.items() if keys.get("compatibility_version", "auto") != "auto")
 
 
-def ignored_requests(survey: Survey, is_of_quota: bool) -> Names:
+def ignored_requests(survey: Survey, wanted: typing.Literal["quota", "schedule", "convention"]) -> Names:
     for line in survey.log_lines:
-        match = re.search(r' user=(.*) vhost=(.*) what="(.*)" reason="(?!only a delay)', line)     # Schedules are still ignored.
-        if match and " feature_ignored " in line and is_of_quota == (match[3] == "max-storage-bytes"):
-            yield f"'{match[3]}' from user '{match[1]}' in vhost '{match[2]}'"
+        if " feature_ignored " in line and (match := re.search(r' user=(.*) vhost=(.*) what="(.*)" reason="(.*)', line)):
+            user, vhost, what, reason = match.groups()
+            kind = "quota" if what == "max-storage-bytes" else "schedule" if reason.startswith("only a delay") else "convention"
+            if kind == wanted:
+                yield f"'{what}' from user '{user}' in vhost '{vhost}'"
 
 
 @rule(BEFORE, "A transaction above its vhost's whole storage quota will be refused.", "Commit more often, or raise the quota.")
 def large_transactions(survey: Survey) -> Names:
-    return ignored_requests(survey, is_of_quota=True)
+    return ignored_requests(survey, "quota")
 
 
 @rule(ACTIVEMQ, "These requests were ignored, and will take effect or be refused.", "Remove them, or set activemq_conventions = false.")
 def activemq_requests(survey: Survey) -> Names:
-    return ignored_requests(survey, is_of_quota=False)
+    return ignored_requests(survey, "convention")
+
+
+@rule(ACTIVEMQ, "Messages with these headers were delivered once. They will be refused during the upgrade, and recur after it.",
+      "Remove the headers, unless each such message should recur.")
+def recurring_messages(survey: Survey) -> Names:
+    return ignored_requests(survey, "schedule")
 
 
 # --- Queues and exchanges ---
@@ -154,8 +164,8 @@ def is_circular(survey: Survey, start: Item) -> bool:
     return False
 
 
-@rule(DISCARDING, "Dead letters that were discarded will be parked, or wait for a full target.",
-      "To keep discarding them, set dead-letter-strategy to at-most-once.")
+@rule(DISCARDING, "Dead letters that were discarded will be kept (parked) in the queue amq.dlq.NAME, or wait for a full target.",
+      'To keep discarding them, add "dead-letter-strategy": "at-most-once" to the policy of the queue.')
 def discarded_dead_letters(survey: Survey) -> Names:
     for queue in lasting_queues(survey):
         if setting(queue, "dead-letter-exchange") is None or setting(queue, "dead-letter-strategy"):
@@ -169,7 +179,8 @@ def discarded_dead_letters(survey: Survey) -> Names:
             yield f"{named('queue', queue)}: its dead letters can come back"
 
 
-@rule(DISCARDING, "Messages past the default delivery limit will be parked.", "To keep discarding them, set delivery-limit to 20.")
+@rule(DISCARDING, "Messages past the default delivery limit will be parked.",
+      'To keep discarding them, add "delivery-limit": 20 to the policy of the queue.')
 def default_delivery_limits(survey: Survey) -> Names:
     return (named("queue", queue) for queue in lasting_queues(survey) if str(queue.get("rabbitmq_defaults")).startswith("4")
             and setting(queue, "delivery-limit") is None and setting(queue, "dead-letter-exchange") is None)
@@ -272,6 +283,12 @@ def unreachable_copies(survey: Survey) -> Names:
             yield named("Kafka topic", topic)
 
 
+@rule(COMMITS, "Lag monitors that read the topic __consumer_offsets find no offsets there, and report no error.",
+      "Delete the topic if it is empty, so that they fail visibly.")
+def offsets_topics(survey: Survey) -> Names:
+    return (named("Kafka topic", topic) for topic in survey.listing("/api/kafka/topics") if topic["name"] == "__consumer_offsets")
+
+
 @rule(SESSIONS, "A STOMP subscription with durable:true will outlast its connection.", "To prevent that, add auto-delete:true.")
 def stomp_subscriptions(survey: Survey) -> Names:
     return (named("queue", queue) for queue in survey.queues.values()
@@ -321,8 +338,10 @@ def event_bindings(survey: Survey) -> Names:
 # --- Shovels and federation ---
 
 def uris_of(link: Item, *keys: str) -> list[urllib.parse.SplitResult]:
+    """Returns the URIs without their passwords. A node accepts characters in a login that urlsplit refuses, such as brackets."""
     values = [link["value"].get(key) or [] for key in keys or ("uri", "src-uri", "dest-uri")]
-    return [urllib.parse.urlsplit(uri) for value in values for uri in ([value] if isinstance(value, str) else value)]
+    return [urllib.parse.urlsplit(LOGIN.sub(lambda login: urllib.parse.quote(login[0].partition(":")[0]), uri, count=1))
+            for value in values for uri in ([value] if isinstance(value, str) else value)]
 
 
 def links_of_tenants(survey: Survey) -> typing.Iterator[Item]:
