@@ -55,7 +55,7 @@ static struct slice scan_next(struct scan *s, uint64_t wanted)
             err_set(&s->result->err, ERR_CORRUPT, "the file was truncated while it was being read");
             return (struct slice){0};
         }
-        s->crc = crc32_add(s->crc, s->block, size);
+        if (!s->result->lacks_crc32) s->crc = crc32_add(s->crc, s->block, size);
         s->rest = slice_of(s->block, size);
     }
     struct slice piece = slice_of(s->rest.data, wanted < s->rest.size ? (size_t)wanted : s->rest.size);
@@ -77,7 +77,7 @@ static bool scan_copy(struct scan *s, void *to, size_t size)
 static void scan_close(struct scan *s)
 {
     while (scan_next(s, BLOCK_SIZE).size) continue;
-    if (!has_failed(s) && s->crc != s->result->crc32)
+    if (!has_failed(s) && !s->result->lacks_crc32 && s->crc != s->result->crc32)
         err_set(&s->result->err, ERR_CORRUPT, "its CRC-32 is %" PRIu32 " instead of %" PRIu32, s->crc,
                 s->result->crc32);
     if (s->file) s->fs->close(s->file);

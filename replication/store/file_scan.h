@@ -1,5 +1,5 @@
-/* Verifies the files of a checkpoint that is not in use, such as a backup's. Each file is read once, from start to end
- * and in large blocks, and gives its CRC-32 on the way. Memory use does not depend on the sizes of files or records.
+/* Verifies the files of a checkpoint, such as a backup's. Each file is read once, from start to end and in large
+ * blocks, and gives its CRC-32 on the way. Memory use does not depend on the sizes of files or records.
  *
  * Thread: any. All functions block. */
 #ifndef WARREN_REPLICATION_STORE_FILE_SCAN_H
@@ -11,8 +11,9 @@
 /* One file to verify. */
 struct scanned_file {
     const char *path;
-    uint32_t crc32; /* that it must have, over the size that the manifest gives */
-    struct err err; /* the result; its text does not repeat the path unless the file system's does */
+    uint32_t crc32;   /* that it must have, over the size that the manifest gives */
+    bool lacks_crc32; /* Only the files of a backup have one. */
+    struct err err;   /* the result; its text does not repeat the path unless the file system's does */
 };
 
 /* Returns the size that the manifest gives to the index file of a stream segment. */

@@ -2,50 +2,20 @@
 #include "replication/store/verify.h"
 
 #include "base/crc32.h"
+#include "replication/store/file_scan.h"
 #include "replication/store/store_internal.h"
 
 enum { VERIFY_LINES = 256 /* index records that are read at once */ };
 
 /* --- segments --- */
 
-/* Verifies the record at *at and moves *at behind it. */
-static int verify_record(struct fs *fs, struct file *file, const struct segment *s, uint32_t *at, struct buf *content,
-                         struct err *err)
-{
-    uint8_t header[RECORD_HEADER_SIZE];
-    size_t got = 0;
-    if (s->size - *at < RECORD_HEADER_SIZE) return ERR_CORRUPT;
-    int code = fs->pread(file, header, sizeof header, *at, &got, err);
-    if (code) return code;
-    struct reader r = reader_of(slice_of(header, got));
-    uint32_t size = reader_le32(&r), offset = *at + RECORD_HEADER_SIZE;
-    uint64_t checksum = reader_le64(&r);
-    if (r.failed || size > s->size - offset) return ERR_CORRUPT;
-    buf_clear(content);
-    code = fs->pread(file, buf_reserve(content, (size_t)size + 1), size, offset, &got, err);
-    if (code) return code;
-    if (got != size || checksum != record_checksum(s->id, offset, slice_of(content->data, size))) return ERR_CORRUPT;
-    *at = offset + size;
-    return 0;
-}
-
 int segment_verify(const struct store *store, const struct segment *s, struct err *err)
 {
-    struct fs *fs = store->params.fs;
-    struct file *file;
-    struct buf content = {0};
     char path[STORE_PATH_MAX];
     segment_path(store, s, path);
-    int code = fs->open(fs, path, FS_READ_ONLY | FS_BULK, &file, err);
-    if (code) return code;
-    code = segment_check_stamp(fs, file, path, segment_named(s), err);
-    for (uint32_t at = SEGMENT_HEADER_SIZE; !code && at < s->size;) {
-        code = verify_record(fs, file, s, &at, &content, err);
-        if (code == ERR_CORRUPT) err_set(err, ERR_CORRUPT, "%s: the record at offset %u is damaged", path, at);
-    }
-    fs->close(file);
-    buf_close(&content);
-    return code;
+    struct scanned_file file = {.path = path, .lacks_crc32 = true};
+    if (!file_scan_segment(store->params.fs, segment_named(s), &file)) return 0;
+    return (int)err_set(err, file.err.code, "%s: %s", path, file.err.text);
 }
 
 /* --- stream segments --- */
