@@ -333,7 +333,8 @@ int base_folder_write(const struct base_folder *f, const struct manifest *m, uin
     CHECK(count <= WRITE_PARTS_MAX);
     for (uint32_t i = 0; i < count; i++) vectors[i] = (struct iovec){(void *)part_slice(parts[i]).data, parts[i].size};
     part_path(f, m, place, path);
-    int code = f->fs->open(f->fs, path, FS_CREATE | FS_BULK, &file, err);
+    /* The site has no clients that one sync of a whole segment could delay. Stream segments can be far larger. */
+    int code = f->fs->open(f->fs, path, place < m->segment_count ? FS_CREATE : FS_CREATE | FS_BULK, &file, err);
     if (code) return code;
     code = f->fs->pwritev(file, vectors, (int)count, offset, err);
     f->fs->close(file);
