@@ -44,6 +44,8 @@ unsigned sql_count_passes(const struct sql *sql);
 
 /* Returns true if the whole condition is `property = 'text'`. The text borrows from `sql`. */
 bool sql_is_equality(const struct sql *sql, int property, struct slice *text);
+/* The same for an application property, whose name it also returns. */
+bool sql_is_application_equality(const struct sql *sql, struct slice *name, struct slice *text);
 
 /* Returns true if the condition compares `property` with a string that is `text`, or with `is_prefix` that begins with it.
  * That string can also be an item of IN or the pattern of LIKE. */

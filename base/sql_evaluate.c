@@ -214,6 +214,16 @@ bool sql_is_equality(const struct sql *sql, int property, struct slice *text)
     return root->left->value.integer == property;
 }
 
+bool sql_is_application_equality(const struct sql *sql, struct slice *name, struct slice *text)
+{
+    const struct sql_token *root = sql->root;
+    if (root->kind != SQL_EQUAL || root->left->kind != SQL_APPLICATION_PROPERTY || !root->right->is_string)
+        return false;
+    *name = root->left->value.bytes;
+    *text = root->right->value.bytes;
+    return true;
+}
+
 static bool is_property(const struct sql_token *token, int property)
 {
     return token && token->kind == SQL_PROPERTY && token->value.integer == property;

@@ -40,6 +40,8 @@ struct selector {
     uint64_t text_size, passes;
     bool awaits_reply; /* It only compares `correlation_id`. Thousands of these may see each message. */
     struct slice correlation_id;
+    bool compares_header; /* It is `header = 'header_text'`. This usual form takes half the time without the interpreter. */
+    struct slice header, header_text;
     bool wants_jms_id[2]; /* for JMSCorrelationID and JMSMessageID. Otherwise it sees the ID as AMQP 0-9-1 has it. */
     bool correlates_with_message_id; /* It looks for a correlation ID in a form that only message IDs are shown in. */
 };
@@ -90,6 +92,7 @@ struct selector *selector_create(struct slice text, struct err *err)
     selector->text_size = text.size;
     selector->passes = sql_count_passes(condition);
     selector->awaits_reply = sql_is_equality(condition, CORRELATION_ID, &selector->correlation_id);
+    selector->compares_header = sql_is_application_equality(condition, &selector->header, &selector->header_text);
     choose_id_forms(selector, text);
     return selector;
 }
@@ -312,5 +315,7 @@ void selector_continue(const struct selector *selector, const struct selector_me
 
 bool selector_matches(const struct selector *selector, const struct selector_message *message)
 {
-    return selector_matches_indexed(selector, message, NULL, &(int64_t){INT64_MAX});
+    if (!selector->compares_header) return selector_matches_indexed(selector, message, NULL, &(int64_t){INT64_MAX});
+    struct operand found = header_of(&(struct lookup){selector, message}, selector->header);
+    return found.kind == OPERAND_BYTES && slice_equal(found.bytes, selector->header_text);
 }

@@ -40,6 +40,13 @@ static void conditions_follow_jms(void **state)
     expect("JMSCorrelationID = 'id'", true);
     expect("JMSCorrelationID = 'i'", false);
     expect("JMSMessageID = 'id'", false);
+    expect("s = 'x'", true);
+    expect("(\"s\" = 'x')", true);
+    expect("s = ''", false);
+    expect("s = \"s\"", true);
+    expect("s = \"x\"", false);
+    expect("n = '7'", false);
+    expect("missing = ''", false);
     expect("n = '7' or n <> '7' or s not between 1 and 2", false);
     expect("not (missing = 1) or missing not in ('x') or n / 0 = 1", false);
 }
