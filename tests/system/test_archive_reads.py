@@ -1,7 +1,10 @@
 """What a restore from an archive downloads, in which order, how it continues, and what it shows meanwhile."""
 
 import json
+import os
 import random
+import shutil
+import ssl
 import struct
 import subprocess
 import sys
@@ -10,6 +13,7 @@ import threading
 import pytest
 
 import backup_kit
+import certificates
 import kit
 import mock_store
 import places
@@ -27,6 +31,7 @@ from ctl.backup import archive_progress  # noqa: E402
 
 GROUPS = {"cluster.groups": 3}
 LARGE = 3 << 20     # bytes; more than a request may read ahead after small objects
+FIRST_WINDOW = 8    # requests that a restore starts before it knows whether they succeed
 
 
 def record_reads(store):
@@ -164,6 +169,43 @@ def test_parallel_reads():
         store.rule = rule
         check_restores(store, node, bodies)
         assert waits and all(waits) and not refusals
+
+
+@pytest.mark.long
+def test_parallel_reads_with_ca_folder(tmp_path):
+    """Batches are also requested in parallel if the store's CA is only in the system's CA folder, and not in its CA file"""
+    if os.geteuid() != 0 or not shutil.which("unshare"):
+        raise kit.Skip("a CA folder of our own needs root and unshare")
+    authority, folder, warrend = certificates.Authority(tmp_path), tmp_path / "certs", tmp_path / "warrend"
+    folder.mkdir()
+    shutil.copy(authority.file, folder)
+    certificates.openssl("rehash", folder)
+    shutil.copy(certificates.Authority(tmp_path, "other").file, folder / "ca-certificates.crt")
+    warrend.write_text(f"#!/bin/sh\nexec unshare --mount sh -c 'mount --bind {folder} /etc/ssl/certs && exec \"$@\"' "
+                       f'sh {kit.binary()} "$@"\n')
+    warrend.chmod(0o755)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*authority.issue("store"))
+    with mock_store.running() as store, mock_store.serving(store.answer, context=context) as endpoint, \
+            backup_kit.cluster(1, GROUPS) as made:
+        node, bodies = made.nodes[0], [b"%d" % number for number in range(FIRST_WINDOW + 6)]
+        start_archive(store, node)
+        for body in bodies:
+            fill(node, "orders", [body])
+            wait_archived(node)
+        ctl(node, "archive", "stop")
+        *_, earlier, last = sorted(name for name in store.objects if "/log-" in name)[:len(bodies)]
+        overtaken, waits = threading.Event(), []
+
+        def rule(request):
+            if request.target.endswith(last):
+                overtaken.set()
+            elif request.target.endswith(earlier):
+                waits.append(overtaken.wait(kit.PATIENCE))
+        store.rule = rule
+        store.environment.update(AWS_ENDPOINT_URL=endpoint, AWS_CA_BUNDLE="", SSL_CERT_FILE="", WARREN_BINARY=str(warrend))
+        check_restores(store, node, bodies)
+        assert waits and all(waits)
 
 
 def test_continued_restore(tmp_path):
