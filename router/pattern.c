@@ -30,6 +30,7 @@ static struct pattern *compile(struct slice expression, uint32_t options, struct
     p->limits = pcre2_match_context_create(NULL);
     CHECK(p->found && p->limits);
     pcre2_set_match_limit(p->limits, PATTERN_STEPS_MAX);
+    pcre2_set_heap_limit(p->limits, PATTERN_MEMORY_MAX_KIB);
     return p;
 }
 
@@ -40,9 +41,15 @@ struct pattern *pattern_create(struct slice expression, struct err *err)
     return p;
 }
 
+/* Each step copies the positions of all groups that capture, and only those with a name still do. */
 struct pattern *pattern_create_whole(struct slice expression)
 {
-    return compile(expression, PCRE2_ANCHORED | PCRE2_ENDANCHORED | PCRE2_UTF, NULL);
+    struct pattern *p = compile(expression, PCRE2_ANCHORED | PCRE2_ENDANCHORED | PCRE2_UTF | PCRE2_NO_AUTO_CAPTURE, NULL);
+    uint32_t groups = 0;
+    if (p) pcre2_pattern_info(p->code, PCRE2_INFO_CAPTURECOUNT, &groups);
+    if (groups <= PATTERN_NAMED_GROUPS_MAX) return p;
+    pattern_destroy(p);
+    return NULL;
 }
 
 void pattern_destroy(struct pattern *p)

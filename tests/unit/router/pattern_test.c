@@ -46,6 +46,21 @@ static void an_expression_without_end_is_given_up(void **state)
     assert_false(matches("(*LIMIT_MATCH=4000000000)(*NO_JIT)^(?:a?){20}a{20}", "aaaaaaaaaaaaaaaaaaaa"));
 }
 
+static void many_groups_take_little_memory(void **state)
+{
+    (void)state;
+    struct buf plain = {0}, named = {0};
+    for (int i = 0; i < 3000; i++) buf_put_slice(&plain, slice_str("()"));
+    assert_false(pattern_matches_once(buf_slice(&plain), slice_str("")));
+    struct pattern *p = pattern_create_whole(buf_slice(&plain));
+    assert_true(pattern_matches(p, slice_str("")));
+    pattern_destroy(p);
+    for (int i = 0; i <= PATTERN_NAMED_GROUPS_MAX; i++) buf_printf(&named, "(?P<n%d>)", i);
+    assert_null(pattern_create_whole(buf_slice(&named)));
+    buf_close(&plain);
+    buf_close(&named);
+}
+
 static bool print_prefix(void *text, struct slice prefix, bool whole)
 {
     buf_put_slice(text, prefix);
@@ -90,6 +105,7 @@ int main(void)
         cmocka_unit_test(expressions_are_found_anywhere),
         cmocka_unit_test(every_match_begins_with_a_prefix),
         cmocka_unit_test(an_expression_without_end_is_given_up),
+        cmocka_unit_test(many_groups_take_little_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

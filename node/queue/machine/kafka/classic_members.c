@@ -80,6 +80,7 @@ bool kafka_classic_join(struct kafka_call *call, struct kafka_member *member, st
     struct kafka_group *g = call->group;
     kafka_member_set(g, &member->request, (struct slice){0});
     member->is_away = false;
+    member->topology_index = 0; /* The manifest of a classic group omits it. */
     kafka_member_advance(g, member);
     member->first_epoch = member->epoch;
     kafka_rebalance_begin(call);

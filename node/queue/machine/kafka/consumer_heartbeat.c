@@ -96,6 +96,22 @@ static bool update_topics(struct kafka_group *g, const struct kafka_consumer_hea
     return true;
 }
 
+/* A pattern has matched other topics than before. If the members learnt of that one by one, each would cause a new
+ * assignment, and the first would trade its old partitions for all the new ones. So its peers get the result in advance.
+ * Their permissions may differ, but they have to look the topics up themselves before they get a partition. */
+static void share_lookup(struct kafka_group *g, const struct kafka_member *member, const struct kafka_consumer_heartbeat *h,
+                         struct slice protocols)
+{
+    KAFKA_FOR(kafka_member, peer, &g->members) {
+        if (peer == member || peer->topology_index >= h->topology_index || !slice_equal(peer->request, h->request) ||
+            !slice_equal(peer->protocols, member->protocols))
+            continue;
+        if (!kafka_group_fits(g, KAFKA_OF_MEMBERS, (int64_t)protocols.size - (int64_t)peer->protocols.size)) return;
+        kafka_member_set(g, &peer->protocols, protocols);
+        peer->topology_index = 0;
+    }
+}
+
 /* A restarted static member inherits the partitions. */
 static struct kafka_member *admit(const struct kafka_call *call, struct kafka_member *member,
                                   const struct kafka_group_member *fields)
@@ -122,6 +138,7 @@ static enum consumer_group_error subscribe(struct kafka_call *call, struct kafka
     if (error) return error;
     bool is_new = !*member || (*member)->is_away || !(*member)->request.size;
     bool has_changed = is_new || !slice_equal((*member)->protocols, protocols);
+    if (has_changed && !is_new && slice_equal((*member)->request, h->request)) share_lookup(g, *member, h, protocols);
     has_changed |= update_topics(g, h);
     if (!g->is_incremental) kafka_classic_upgrade(g);
     if (is_new) *member = admit(call, *member, &fields);

@@ -242,15 +242,18 @@ static enum consumer_group_error remove_member(const struct kafka_call *call, st
     bool was_member = member->protocols.size;
     kafka_member_release(call, member, CONSUMER_GROUP_UNKNOWN_MEMBER, (struct slice){0});
     kafka_member_destroy(call->group, member);
-    if (was_member) kafka_rebalance_begin(call);
+    if (was_member && !call->group->is_incremental) kafka_rebalance_begin(call);
     return CONSUMER_GROUP_OK;
 }
 
 int kafka_op_leave(struct kafka_call *call, struct buf *text)
 {
+    const struct kafka_group *g = call->group;
+    uint32_t count = g ? g->member_count : 0;
     struct slice id, instance;
     for (struct reader r = reader_of(call->command->data); kafka_group_pair_next(&r, &id, &instance);)
         buf_put_u8(text, (uint8_t)remove_member(call, id, instance));
-    if (call->group) kafka_rebalance_advance(call);
+    if (g && g->is_incremental && g->member_count < count) kafka_rebalance_begin(call); /* The assignor runs only once. */
+    if (g) kafka_rebalance_advance(call);
     return CONSUMER_GROUP_OK;
 }

@@ -38,7 +38,7 @@ static struct answer ask(struct bench *b, unsigned port, struct command_kafka_gr
 static struct answer send_heartbeat(struct bench *b, unsigned port, int32_t epoch, struct kafka_consumer_heartbeat h)
 {
     struct buf data = {0};
-    h.topology_index = 1;
+    if (!h.topology_index) h.topology_index = 1;
     kafka_consumer_heartbeat_put(&data, &h);
     return ask(b, port, (struct command_kafka_group){KAFKA_GROUP_OP_HEARTBEAT, .generation = epoch}, &data);
 }
@@ -158,6 +158,54 @@ static void a_new_member_takes_only_its_share(void **state)
     }
 }
 
+/* The member's pattern has matched "t", and perhaps the newer topic "u". */
+static struct answer match(struct bench *b, unsigned port, int32_t epoch, uint64_t index, bool has_new_topic)
+{
+    struct buf topics = {0};
+    kafka_resolved_topic_put(&topics, &(struct kafka_resolved_topic){slice_str("t"), STREAM, 4, true});
+    if (has_new_topic) kafka_resolved_topic_put(&topics, &(struct kafka_resolved_topic){slice_str("u"), STREAM + 1, 4, true});
+    struct answer a = send_heartbeat(
+        b, port, epoch, (struct kafka_consumer_heartbeat){index, .request = slice_str(".*"), .topics = buf_slice(&topics)});
+    buf_close(&topics);
+    return a;
+}
+
+static unsigned count_targets(const struct bench *b, const char *topic, unsigned port)
+{
+    unsigned count = 0;
+    for (uint32_t i = 0; i < 4; i++)
+        count += kafka_partition_of(b->queues->kafka->timers[0], slice_str(topic), i)->target->id.data[0] == '0' + port;
+    return count;
+}
+
+static void a_new_topic_of_a_pattern_is_divided_at_once(void **state)
+{
+    struct bench *b = *state;
+    struct answer one = match(b, 1, 0, 1, false), two = match(b, 2, 0, 1, false);
+    one = match(b, 1, one.epoch, 2, true);
+    assert_int_equal(count_targets(b, "t", 1), 2);
+    assert_int_equal(count_targets(b, "u", 1), 2);
+    restart(b);
+    /* The second member may not read the new topic. */
+    assert_int_equal(beat(b, 2, two.epoch).error, CONSUMER_GROUP_NEEDS_TOPICS);
+    match(b, 2, two.epoch, 2, false);
+    assert_int_equal(count_targets(b, "u", 1), 4);
+    assert_int_equal(send_heartbeat(b, 1, one.epoch, (struct kafka_consumer_heartbeat){2}).error, 0);
+}
+
+static void several_members_are_removed_together(void **state)
+{
+    struct bench *b = *state;
+    struct buf data = {0};
+    subscribe(b, 1, 0, STREAM, 3);
+    subscribe(b, 2, 0, STREAM, 3);
+    struct answer last = subscribe(b, 3, 0, STREAM, 3);
+    kafka_group_pair_put(&data, slice_str("1"), slice_str(""));
+    kafka_group_pair_put(&data, slice_str("2"), slice_str(""));
+    ask(b, 0, (struct command_kafka_group){KAFKA_GROUP_OP_LEAVE}, &data);
+    assert_int_equal(beat(b, 3, last.epoch).partitions, 7);
+}
+
 static struct answer random_step(struct bench *b, struct random *random, unsigned port, struct answer last)
 {
     static const char subscription[] = "\0\0\0\0\0\1\0\1t\0\0\0\0";
@@ -195,6 +243,23 @@ static struct answer random_step(struct bench *b, struct random *random, unsigne
     }
 }
 
+/* What a classic group's manifest omits must not return when the group changes again, or replicas would differ. */
+static void a_group_that_has_changed_back_keeps_nothing_hidden(void **state)
+{
+    struct bench *b = *state;
+    struct command_kafka_group c = {KAFKA_GROUP_OP_HEARTBEAT, .instance = slice_str("x")};
+    struct buf data = {0};
+    kafka_consumer_heartbeat_put(&data, &(struct kafka_consumer_heartbeat){1, .request = slice_str("t")});
+    assert_int_equal(ask(b, 1, c, &data).error, 0);
+    c.op = KAFKA_GROUP_OP_JOIN;
+    c.flags = KAFKA_JOIN_IS_NEW;
+    kafka_group_pair_put(&data, slice_str("r"), slice_str(""));
+    assert_int_equal(ask(b, 2, c, &data).error, 0);
+    const struct kafka_group *g = b->queues->kafka->timers[0];
+    assert_false(g->is_incremental);
+    assert_int_equal(g->leader->topology_index, 0);
+}
+
 /* The bench checks the invariants after each entry. */
 static void any_mix_of_the_protocols_can_be_restored(void **state)
 {
@@ -220,6 +285,9 @@ int main(void)
         BENCH_TEST(a_member_that_keeps_a_revoked_partition_is_removed),
         BENCH_TEST(a_recreated_topic_is_revoked_first),
         BENCH_TEST(a_new_member_takes_only_its_share),
+        BENCH_TEST(a_new_topic_of_a_pattern_is_divided_at_once),
+        BENCH_TEST(several_members_are_removed_together),
+        BENCH_TEST(a_group_that_has_changed_back_keeps_nothing_hidden),
         BENCH_TEST(any_mix_of_the_protocols_can_be_restored),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
