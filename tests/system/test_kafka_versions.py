@@ -113,9 +113,9 @@ def test_topic_ids() -> None:
         assert b"old" in records
         assert (described["partitions"][0]["epoch"], records[12:16]) == (-1, b"\xff" * 4), "clients would validate any other leader epoch"
         assert delete(client, name="t", id=first)[0] == INVALID_REQUEST
-        for other, error in (limited, TOPIC_REFUSED), (foreign, UNKNOWN_TOPIC_ID):
+        for other, error, name in (limited, TOPIC_REFUSED, None), (foreign, UNKNOWN_TOPIC_ID, ""):  # A null name stalls Java's consumer.
             described = topic(other, id=first)
-            assert (described["error"], described["name"], fetch(other, first)["error"]) == (error, None, error)
+            assert (described["error"], described["name"], fetch(other, first)["error"]) == (error, name, error)
             assert delete(other, id=first) == (error, None)
         assert topic(limited, name="t")["id"] == NO_ID
 

@@ -208,10 +208,11 @@ static void describe_topic(struct kafka_session *s, struct kafka_request *r, con
     }
 }
 
-/* An ID reveals the name only to a user who may describe the topic. */
+/* An ID reveals the name only to a user who may describe the topic. Unlike in Kafka, a missing topic has an empty name. After
+ * a null one, a Java consumer with a pattern stops refreshing its metadata, and so never reads a new topic. */
 static void refuse_id(struct kafka_metadata_topic *topic)
 {
-    topic->name = (struct slice){0};
+    topic->name = topic->error == KAFKA_TOPIC_AUTHORIZATION_FAILED ? (struct slice){0} : slice_str("");
     if (topic->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION) topic->error = KAFKA_UNKNOWN_TOPIC_ID;
 }
 
