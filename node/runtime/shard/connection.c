@@ -574,20 +574,31 @@ static bool owes_messages(const struct connection *c)
     return !*info.ended && info.stats.deliver_no_ack;
 }
 
+/* Returns the number of bytes that the socket got. Beside small messages, a large body takes small steps. */
+static size_t write_step(struct connection *c, struct buf *out)
+{
+    struct slice sequel = conn_output_sequel(conn_of(c->session));
+    size_t size = out->size;
+    if (sequel.size > CONNECTION_TURN_BYTES && foreground_is_active(node_foreground(c->shard->node)))
+        sequel.size = CONNECTION_TURN_BYTES;
+    size_t taken = net_socket_write_with(c->socket, out, sequel);
+    conn_output_sequel_sent(conn_of(c->session), taken);
+    return size + taken;
+}
+
 static void write_one(struct connection *c)
 {
     struct shard *s = c->shard;
+    conn_of(c->session)->sends_from_pool = !net_socket_tls(c->socket);
     struct buf *out = session_output(c->session);
     bool was_over = c->over_high_water || !session_wants_deliveries(c->session);
     if (out->size) {
         if (conn_of(c->session)->phase > CONN_RUNNING) net_socket_flush_before_close(c->socket);
         /* The pieces of a large body are small while many clients read one. */
         size_t written = 0;
-        do {
-            written += out->size;
-            net_socket_write(c->socket, out);
-        } while (written < CONNECTION_TURN_BYTES && !out->size && net_socket_flushed(c->socket) &&
-                 session_output(c->session)->size);
+        do written += write_step(c, out);
+        while (written < CONNECTION_TURN_BYTES && !out->size && net_socket_flushed(c->socket) &&
+               session_output(c->session)->size);
         note_withheld_bytes(c);
         session_written(c->session, shard_now_ms(s));
         bool more = net_socket_flushed(c->socket) && session_output(c->session)->size; /* of a large body */

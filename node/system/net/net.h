@@ -93,6 +93,9 @@ void net_socket_close_lingering(struct net_socket *s, struct net_linger *linger)
 /* Writes from the front of `out` what the kernel takes now and consumes it; the rest stays in `out` and is written when
  * the socket is writable again (then `drained`). `out` must stay valid until close. */
 void net_socket_write(struct net_socket *s, struct buf *out);
+/* The same, but a socket without TLS also offers the kernel `sequel`, behind `out`. Returns how many bytes of it were taken,
+ * and keeps none of the others. */
+size_t net_socket_write_with(struct net_socket *s, struct buf *out, struct slice sequel);
 bool net_socket_flushed(const struct net_socket *s); /* nothing of what was handed over waits for the kernel */
 /* Returns a bound for the bytes that have been taken from `out`, but that the peer could not read if the socket closed now. */
 size_t net_socket_withheld_bytes(const struct net_socket *s);

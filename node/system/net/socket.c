@@ -105,28 +105,48 @@ void net_socket_close_after_peer(struct net_socket *s, struct net_linger *set)
     close_socket(s, set, !s->ended && !s->write_error && !s->buffers.must_reset && net_socket_flushed(s));
 }
 
+/* Returns how many bytes of the sequel were sent. */
+static size_t send_with(struct net_socket *s, struct buf *bytes, struct slice sequel)
+{
+    struct iovec parts[] = {{bytes->data, bytes->size}, {(void *)sequel.data, sequel.size}};
+    net_socket_limit_output(s, bytes->size + sequel.size);
+    ssize_t sent = sequel.size ? sendmsg(s->fd, &(struct msghdr){.msg_iov = parts, .msg_iovlen = 2}, MSG_NOSIGNAL)
+                               : send(s->fd, bytes->data, bytes->size, MSG_NOSIGNAL);
+    if (sent < 0 && errno != EAGAIN && errno != EINTR) s->write_error = errno;
+    if (sent <= 0) return 0;
+    size_t taken = (size_t)sent > bytes->size ? (size_t)sent - bytes->size : 0;
+    net_socket_count_output(s, (size_t)sent);
+    buf_consume(bytes, (size_t)sent - taken);
+    return taken;
+}
+
 bool net_socket_send(struct net_socket *s, struct buf *bytes)
 {
-    net_socket_limit_output(s, bytes->size);
-    ssize_t sent = send(s->fd, bytes->data, bytes->size, MSG_NOSIGNAL);
-    if (sent < 0 && errno != EAGAIN && errno != EINTR) s->write_error = errno;
-    if (sent > 0) {
-        net_socket_count_output(s, (size_t)sent);
-        buf_consume(bytes, (size_t)sent);
-    }
+    send_with(s, bytes, (struct slice){0});
     return !bytes->size;
+}
+
+size_t net_socket_write_with(struct net_socket *s, struct buf *out, struct slice sequel)
+{
+    if (s->closing || s->ended || s->write_error || !out->size) return 0;
+    bool blocked = s->out != NULL;
+    size_t taken = 0;
+    s->out = out;
+    if (blocked) return 0; /* the kernel is full; on_ready() goes on */
+    if (s->tls) {
+        net_socket_tls_write(s);
+    } else {
+        taken = send_with(s, out, sequel);
+        if (!out->size) s->out = NULL;
+    }
+    s->wrote_part = !net_socket_flushed(s);
+    if (s->wrote_part) net_socket_watch(s);
+    return taken;
 }
 
 void net_socket_write(struct net_socket *s, struct buf *out)
 {
-    if (s->closing || s->ended || s->write_error || !out->size) return;
-    bool blocked = s->out != NULL;
-    s->out = out;
-    if (blocked) return; /* the kernel is full; on_ready() goes on */
-    if (s->tls) net_socket_tls_write(s);
-    else if (net_socket_send(s, out)) s->out = NULL;
-    s->wrote_part = !net_socket_flushed(s);
-    if (s->wrote_part) net_socket_watch(s);
+    net_socket_write_with(s, out, (struct slice){0});
 }
 
 bool net_socket_flushed(const struct net_socket *s)

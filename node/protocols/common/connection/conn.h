@@ -140,6 +140,7 @@ struct conn {
     struct fifo auto_acks;
     uint32_t auto_ack_count;
     uint32_t socket_bytes; /* At most so many have left `front`, but have not reached the kernel. The shard sets it. */
+    bool sends_from_pool;  /* The shard sets it if it uses conn_output_sequel(). */
 
     uint64_t now_ms, received_ms, sent_ms;
     uint64_t beat_ms, silence_ms; /* The longest silence of the server, and of the client; 0: no limit. */
@@ -277,6 +278,11 @@ void conn_delivered(struct conn *c);
 void conn_put_body(struct conn *c, uint16_t channel, struct output_hold body);
 /* Like conn_emit(), for a frame that continues with `body` and `trailer`, which is ASCII. Takes over the hold. */
 void conn_emit_with_body(struct conn *c, size_t start, struct output_hold body, struct slice trailer);
+/* Returns bytes of a large body that follow those of session_output(), and that can be sent with them without a copy. There
+ * may be none. They are valid until the session is next called. */
+struct slice conn_output_sequel(struct conn *c);
+/* Notes that all of session_output() and then `size` bytes of the sequel have been sent. */
+void conn_output_sequel_sent(struct conn *c, size_t size);
 /* Discards the output and frees its memory. */
 void conn_output_close(struct conn *c);
 /* Returns the first position that conn_output_cut() accepts. */

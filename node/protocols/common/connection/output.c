@@ -1,10 +1,14 @@
 /* The bytes on their way to the client. A socket moves the unwritten bytes after each write, so it gets a large message
- * in pieces, each when it has written the one before. */
+ * in pieces, each when it has written the one before. Without TLS, it takes most of a body straight from the pool. */
 #include "base/mem.h"
 #include "base/u64.h"
 #include "node/protocols/common/connection/conn.h"
 
-enum { UNDIVIDED_BYTES_MAX = 2 << 20 };
+enum {
+    UNDIVIDED_BYTES_MAX = 2 << 20,
+    LEAD_BYTES = 4 << 10, /* are copied ahead of a sequel, because an empty `front` means that nothing is left to send */
+    SEQUEL_PIECES = 4,
+};
 
 struct large_output {
     struct list link;
@@ -22,6 +26,19 @@ static void destroy_large(struct large_output *large)
     mem_free(large);
 }
 
+static bool is_sequel(const struct conn *c, const struct large_output *large)
+{
+    return c->sends_from_pool && !fifo_rest(&large->frames).size && output_hold_blob(&large->hold) &&
+           !conn_protocol_of(c)->put_body;
+}
+
+static void advance(struct conn *c, struct large_output *large, size_t size)
+{
+    c->large_bytes -= size;
+    c->front_end += size;
+    if (!fifo_rest(&large->frames).size && !large->unsent_bytes) destroy_large(large);
+}
+
 static void next_piece(struct conn *c)
 {
     size_t piece = output_hold_piece_bytes(&LIST_ITEM(c->large.next, struct large_output, link)->hold);
@@ -30,6 +47,10 @@ static void next_piece(struct conn *c)
         struct large_output *large = LIST_ITEM(c->large.next, struct large_output, link);
         struct slice frames = fifo_rest(&large->frames);
         size_t size = u64_min(frames.size ? frames.size : large->unsent_bytes, piece - c->front.size);
+        if (is_sequel(c, large)) {
+            if (c->front.size) return;
+            size = u64_min(size, LEAD_BYTES);
+        }
         if (size < frames.size && !large->frames.taken && frames.size <= UNDIVIDED_BYTES_MAX) { /* They need no copy. */
             if (c->front.size) return;
             buf_close(&c->front);
@@ -49,10 +70,28 @@ static void next_piece(struct conn *c)
             large->unsent_bytes -= size;
             output_view_close(&body);
         }
-        c->large_bytes -= size;
-        c->front_end += size;
-        if (!fifo_rest(&large->frames).size && !large->unsent_bytes) destroy_large(large);
+        advance(c, large, size);
     }
+}
+
+struct slice conn_output_sequel(struct conn *c)
+{
+    struct large_output *large = c->large_bytes ? LIST_ITEM(c->large.next, struct large_output, link) : NULL;
+    struct output_view body; /* A body in memory leaves nothing to close. */
+    if (!large || !is_sequel(c, large)) return (struct slice){0};
+    size_t size = u64_min(large->unsent_bytes, SEQUEL_PIECES * output_hold_piece_bytes(&large->hold));
+    output_view_open(&body, &large->hold, large->hold.size - large->unsent_bytes, size);
+    return body.bytes;
+}
+
+void conn_output_sequel_sent(struct conn *c, size_t size)
+{
+    if (!size) return;
+    struct large_output *large = LIST_ITEM(c->large.next, struct large_output, link);
+    CHECK(!c->front.size);
+    CHECK(size <= large->unsent_bytes);
+    large->unsent_bytes -= size;
+    advance(c, large, size);
 }
 
 /* Otherwise every connection would keep the memory of its largest delivery until it is trimmed. */

@@ -86,6 +86,30 @@ static void a_peer_that_does_not_read_costs_no_spinning_and_gets_all_later(void 
     teardown(b);
 }
 
+static void a_sequel_follows_the_buffer_as_far_as_the_kernel_takes_it(void **state)
+{
+    (void)state;
+    enum { TOTAL = 16 << 20, LEAD = 1000 };
+    static uint8_t all[TOTAL], got[TOTAL];
+    struct bench *b = setup_connected();
+    size_t given = 0, size = 0;
+    for (size_t i = 0; i < TOTAL; i++) all[i] = (uint8_t)(i % 251);
+    fcntl(b->fd, F_SETFL, O_NONBLOCK);
+    while (size < TOTAL) {
+        size_t lead = TOTAL - given < LEAD ? TOTAL - given : LEAD;
+        buf_put(&b->out, all + given, lead);
+        given += lead;
+        given += net_socket_write_with(b->socket, &b->out, slice_of(all + given, TOTAL - given));
+        assert_true(given > LEAD);
+        assert_int_equal(net_socket_bytes_out(b->socket), given - b->out.size);
+        if (given < TOTAL && net_socket_flushed(b->socket)) continue;
+        for (ssize_t n; (n = recv(b->fd, got + size, TOTAL - size, 0)) > 0;) size += (size_t)n;
+        run_once(b);
+    }
+    assert_true(slice_equal(slice_of(got, TOTAL), slice_of(all, TOTAL)));
+    teardown(b);
+}
+
 static void bytes_that_were_not_used_come_again_in_front_of_the_next(void **state)
 {
     (void)state;
@@ -259,6 +283,7 @@ int main(void)
         cmocka_unit_test(a_bad_address_is_refused_in_words),
         cmocka_unit_test(a_port_in_use_is_refused_in_words),
         cmocka_unit_test(a_peer_that_does_not_read_costs_no_spinning_and_gets_all_later),
+        cmocka_unit_test(a_sequel_follows_the_buffer_as_far_as_the_kernel_takes_it),
         cmocka_unit_test(bytes_that_were_not_used_come_again_in_front_of_the_next),
         cmocka_unit_test(a_stalled_owner_bounds_what_is_read),
         cmocka_unit_test(a_stopped_socket_is_not_read_until_told),

@@ -10,9 +10,28 @@
 #include "tests/unit/node/protocols/kafka/session/client.h"
 
 enum { PARTITIONS = 100, VERSION = 12, LARGE_BYTES = 2 * OUTPUT_COPIED_MAX, HEADS_BYTES = 64 * PARTITIONS };
+enum { UNEVEN_STEP = 10007 };
 
-/* The first partition has large records, and each other one has `small_bytes`. */
-static void check_response(size_t small_bytes)
+/* Stands for a socket that takes up to `step` bytes of each sequel. Returns how many that were. */
+static size_t send_with_sequels(struct fixture *f, size_t step)
+{
+    struct conn *c = conn_of(f->h.session);
+    size_t total = 0;
+    c->sends_from_pool = true;
+    for (struct buf *out; (out = session_output(f->h.session))->size;) {
+        struct slice sequel = conn_output_sequel(c);
+        if (sequel.size > step) sequel.size = step;
+        buf_put_slice(&f->output, buf_slice(out));
+        buf_put_slice(&f->output, sequel);
+        buf_clear(out);
+        conn_output_sequel_sent(c, sequel.size);
+        total += sequel.size;
+    }
+    return total;
+}
+
+/* The first partition has large records, and each other one has `small_bytes`. With a `step` of 0, all is copied. */
+static void check_response(size_t small_bytes, size_t step)
 {
     struct fixture f;
     struct buf expected = {0};
@@ -35,7 +54,10 @@ static void check_response(size_t small_bytes)
     kafka_request_end(s, r);
     blob_unref(blob);
     assert_in_range(conn_output_size(&s->conn) - f.h.session->account.bytes, 0, HEADS_BYTES);
+    if (step) assert_true(send_with_sequels(&f, step) > LARGE_BYTES / 2);
     fixture_turn(&f, 0);
+    assert_int_equal(conn_output_end(&s->conn), expected.size);
+    assert_int_equal(f.h.session->account.bytes, 0);
     assert_true(slice_equal(buf_slice(&f.output), buf_slice(&expected)));
     buf_close(&expected);
     fixture_close(&f);
@@ -44,13 +66,16 @@ static void check_response(size_t small_bytes)
 static void large_records_beside_a_few_others(void **state)
 {
     (void)state;
-    check_response(1);
+    check_response(1, 0);
+    check_response(1, UNEVEN_STEP);
+    check_response(1, SIZE_MAX);
 }
 
 static void large_records_beside_many_smaller_ones(void **state)
 {
     (void)state;
-    check_response(OUTPUT_COPIED_MAX);
+    check_response(OUTPUT_COPIED_MAX, 0);
+    check_response(OUTPUT_COPIED_MAX, SIZE_MAX);
 }
 
 int main(void)
