@@ -6,6 +6,7 @@ import subprocess
 import threading
 
 import pytest
+from kafka.protocol.admin import DescribeGroupsRequest
 
 import kafka_kit
 import kit
@@ -188,5 +189,12 @@ def test_requests():
         beat(limited, "a", first["epoch"], owned=kept["topics"])
         assert sorted(partitions_of(beat(client, "b", second["epoch"])["assignment"]) + partitions_of(kept)) == [0, 1]
         assert describe(client)["state"] == "Stable"
-        assert [beat(client, member, -1)["epoch"] for member in "ab"] == [-1, -1]
+
+        assert len(describe(limited)["members"]) == 2
+        beat(client, "c", topics=[], pattern="f.*")
+        hidden, plain = ask(limited, "ConsumerGroupDescribe", groups=["own-group", "own-plain"])["groups"]
+        assert (hidden["error"], hidden["members"], plain["error"]) == (TOPIC_DENIED, [], NOT_FOUND), "a member reads a foreign topic"
+        older = [connection.ask(DescribeGroupsRequest[0](["own-group"])).groups[0] for connection in (limited, client)]
+        assert [(group[0], len(group[-1])) for group in older] == [(TOPIC_DENIED, 0), (0, 3)]
+        assert [beat(client, member, -1)["epoch"] for member in "abc"] == [-1, -1, -1]
         assert describe(client)["state"] == "Empty"

@@ -19,7 +19,7 @@ from kafka_requests import GROUP_REFUSED, TOPIC_EXISTS, TOPIC_REFUSED, Connectio
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "releases"))
 import last_release  # noqa: E402
 
-METADATA, LIST_GROUPS, SHARE_GROUP_HEARTBEAT = 3, 16, 76
+METADATA, LIST_GROUPS, API_VERSIONS, SHARE_GROUP_HEARTBEAT = 3, 16, 18, 76
 UNSUPPORTED_VERSION, INVALID_REQUEST, SECURITY_DISABLED, UNKNOWN_TOPIC_ID = 35, 42, 54, 100
 HIGHEST_TIMESTAMP = -3
 
@@ -113,10 +113,13 @@ def test_topic_ids() -> None:
         assert b"old" in records
         assert (described["partitions"][0]["epoch"], records[12:16]) == (-1, b"\xff" * 4), "clients would validate any other leader epoch"
         assert delete(client, name="t", id=first)[0] == INVALID_REQUEST
-        for other, error, name in (limited, TOPIC_REFUSED, None), (foreign, UNKNOWN_TOPIC_ID, ""):  # A null name stalls Java's consumer.
+        for other, error in (limited, TOPIC_REFUSED), (foreign, UNKNOWN_TOPIC_ID):
             described = topic(other, id=first)
-            assert (described["error"], described["name"], fetch(other, first)["error"]) == (error, name, error)
+            assert (described["error"], described["name"], fetch(other, first)["error"]) == (error, None, error)
             assert delete(other, id=first) == (error, None)
+            ask_raw(other, API_VERSIONS, 3, compact("apache-kafka-java") + compact("4.4.0"))
+            described = topic(other, id=first)
+            assert (described["error"], described["name"]) == (error, ""), "a null name stalls Java's consumer"
         assert topic(limited, name="t")["id"] == NO_ID
 
         assert delete(client, id=first) == (0, "t")

@@ -64,15 +64,42 @@ static void describe_details(struct kafka_group_work *w, const struct kafka_memb
     kafka_group_list_assignment(w, details->target, &member->target);
 }
 
-static enum kafka_progress finish_describe(struct kafka_group_work *w)
+/* Puts each topic that the members mention into `names` once. */
+static void list_topics(const struct kafka_described_group *group, struct buf *names)
 {
-    struct kafka_described_group *group = &w->response.describe_groups.groups.items[w->round];
-    struct kafka_group_summary summary;
+    struct map_str seen = {0};
+    map_str_guard(&seen);
+    for (uint32_t i = 0; i < group->members.count; i++) {
+        const struct kafka_described_member *member = &group->members.items[i];
+        for (struct kafka_subscription s = kafka_subscription_open(member->metadata); kafka_subscription_next(&s);)
+            if (!map_str_set(&seen, s.topic, names)) buf_put_counted(names, s.topic);
+        for (struct kafka_assignment a = kafka_assignment_open(member->assignment); kafka_assignment_next(&a);)
+            if (!map_str_set(&seen, a.topic, names)) buf_put_counted(names, a.topic);
+    }
+    map_str_close(&seen);
+}
+
+/* `w->data` has the names, and `w->resolved` is the position of the next one. */
+static enum kafka_progress check_next_topic(struct kafka_group_work *w)
+{
+    struct reader names = reader_of((struct slice){w->data.data + w->resolved, w->data.size - w->resolved});
+    const struct queue_record *first;
+    int16_t error;
+    if (kafka_find_partition(w->session, reader_counted(&names), 0, KAFKA_USE_DESCRIBE, &first, &error) == RULE_WAIT)
+        return kafka_wait_for_rule(w->session);
+    if (error == KAFKA_TOPIC_AUTHORIZATION_FAILED) w->error = error;
+    if (error == KAFKA_NOT_LEADER_OR_FOLLOWER) w->error = KAFKA_NOT_COORDINATOR;
+    w->resolved = (uint32_t)(w->data.size - reader_left(&names));
+    return KAFKA_AGAIN;
+}
+
+/* Uses the reply up. A classic group's topics are no secret, because whoever may describe it may also join and lead it. */
+static void describe_group(struct kafka_group_work *w, struct kafka_described_group *group)
+{
+    struct kafka_group_summary summary = {0};
     struct kafka_group_member m;
     struct kafka_member_details details;
     bool has_details = w->command.flags & KAFKA_DESCRIBE_DETAILS;
-    if (w->error == KAFKA_GROUP_ID_NOT_FOUND && !has_details) group->state = slice_str("Dead");
-    else group->error = w->error;
     if (kafka_group_summary_next(&w->reply, &summary)) {
         /* The clients of the older request may know only the classic states. */
         if (summary.state == KAFKA_STATE_RECONCILING && !has_details) summary.state = KAFKA_STATE_COMPLETING;
@@ -88,6 +115,20 @@ static enum kafka_progress finish_describe(struct kafka_group_work *w)
             m.id, kafka_null_if_empty(m.instance), m.client_id, m.host, m.metadata, m.assignment};
         if (kafka_member_details_next(&more, &details)) describe_details(w, &details, &group->members.items[i]);
     }
+    w->reply = (struct reader){0};
+    if (summary.is_incremental) list_topics(group, &w->data);
+}
+
+static enum kafka_progress finish_describe(struct kafka_group_work *w)
+{
+    struct kafka_described_group *group = &w->response.describe_groups.groups.items[w->round];
+    if (reader_left(&w->reply)) describe_group(w, group);
+    if (!w->error && w->resolved < w->data.size) return check_next_topic(w);
+    if (w->error)
+        *group = (struct kafka_described_group){.group_id = group->group_id,
+                                                .authorized_operations = group->authorized_operations};
+    if (w->error == KAFKA_GROUP_ID_NOT_FOUND && !(w->command.flags & KAFKA_DESCRIBE_DETAILS)) group->state = slice_str("Dead");
+    else group->error = w->error;
     return end_round(w, w->response.describe_groups.groups.count);
 }
 

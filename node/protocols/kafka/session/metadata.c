@@ -1,6 +1,7 @@
 /* Metadata and DescribeCluster. Metadata creates missing topics, checks the permissions, asks the leaders which replicas
  * are in sync, and finally describes brokers and topics at once. */
 #include "node/protocols/kafka/session/admin.h"
+#include "node/protocols/kafka/session/core.h"
 #include "node/protocols/kafka/session/replicas.h"
 #include "node/protocols/kafka/session/survey.h"
 #include "node/protocols/kafka/session/topic_id.h"
@@ -208,11 +209,11 @@ static void describe_topic(struct kafka_session *s, struct kafka_request *r, con
     }
 }
 
-/* An ID reveals the name only to a user who may describe the topic. Unlike in Kafka, a missing topic has an empty name. After
- * a null one, a Java consumer with a pattern stops refreshing its metadata, and so never reads a new topic. */
-static void refuse_id(struct kafka_metadata_topic *topic)
+/* An ID reveals the name only to a user who may describe the topic. librdkafka needs a null name to forget the topic, and
+ * franz-go would cache an empty one. But after a null name, a Java consumer never refreshes its metadata again. */
+static void refuse_id(const struct kafka_session *s, struct kafka_metadata_topic *topic)
 {
-    topic->name = topic->error == KAFKA_TOPIC_AUTHORIZATION_FAILED ? (struct slice){0} : slice_str("");
+    topic->name = slice_is(buf_slice(&s->core->software_name), "apache-kafka-java") ? slice_str("") : (struct slice){0};
     if (topic->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION) topic->error = KAFKA_UNKNOWN_TOPIC_ID;
 }
 
@@ -238,7 +239,7 @@ static enum kafka_progress respond(struct kafka_session *s, struct kafka_request
     for (uint32_t i = 0; i < listing->response.topics.count; i++) {
         struct kafka_metadata_topic topic = listing->response.topics.items[i];
         if (!topic.error) describe_topic(s, r, &brokers, &topic, &gaps_left);
-        if (topic.error && kafka_topic_id_is_set(&topic.id)) refuse_id(&topic);
+        if (topic.error && kafka_topic_id_is_set(&topic.id)) refuse_id(s, &topic);
         if (!topic.error || !listing->has_all_topics) response.topics.items[response.topics.count++] = topic;
     }
     return kafka_respond(s, r, &response);
