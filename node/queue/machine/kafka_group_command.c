@@ -190,6 +190,7 @@ void kafka_resolved_topic_put(struct buf *b, const struct kafka_resolved_topic *
     buf_put_varint(b, topic->stream);
     buf_put_varint(b, topic->partitions);
     buf_put_u8(b, topic->is_subscribed);
+    buf_put_varint(b, topic->last_stream);
 }
 
 bool kafka_resolved_topic_next(struct reader *r, struct kafka_resolved_topic *topic)
@@ -199,6 +200,7 @@ bool kafka_resolved_topic_next(struct reader *r, struct kafka_resolved_topic *to
     topic->stream = reader_varint(r);
     topic->partitions = (uint32_t)reader_varint(r);
     topic->is_subscribed = reader_u8(r);
+    topic->last_stream = reader_varint(r);
     if (!topic->name.size || topic->partitions > KAFKA_TOPIC_PARTITIONS_MAX) reader_fail(r);
     return !r->failed;
 }

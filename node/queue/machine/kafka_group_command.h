@@ -170,9 +170,10 @@ struct kafka_consumer_heartbeat {
 
 struct kafka_resolved_topic {
     struct slice name;
-    uint64_t stream;     /* of partition 0 */
-    uint32_t partitions; /* 0: It does not exist. */
-    bool is_subscribed;  /* by the sender */
+    uint64_t stream;      /* of partition 0 */
+    uint32_t partitions;  /* 0: It does not exist. */
+    bool is_subscribed;   /* by the sender */
+    uint64_t last_stream; /* the highest ID that the topology had given out */
 };
 
 struct kafka_member_details {

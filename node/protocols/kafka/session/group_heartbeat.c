@@ -142,8 +142,9 @@ static bool add_topic(struct kafka_group_work *w, struct slice name, bool is_sub
     if (error == KAFKA_TOPIC_AUTHORIZATION_FAILED)
         refuse(w, error, kafka_arena_printf(&w->request->arena, "the user has no permission on topic '%.*s'", SLICE_ARG(name)));
     if (first) kafka_topic_find(access_topology(p), access_vhost(p), name, &topic);
-    kafka_resolved_topic_put(&w->lookup->topics,
-                             &(struct kafka_resolved_topic){name, first ? first->id : 0, topic.partitions, is_subscribed});
+    struct kafka_resolved_topic resolved = {name, first ? first->id : 0, topic.partitions, is_subscribed,
+                                            topology_last_queue_id(access_topology(p))};
+    kafka_resolved_topic_put(&w->lookup->topics, &resolved);
     return true;
 }
 

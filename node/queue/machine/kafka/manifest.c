@@ -33,7 +33,7 @@ static void encode_member(const struct kafka_group *g, const struct kafka_member
 static void encode_topic(const struct kafka_assigned_topic *topic, struct buf *b, struct fiber *f)
 {
     buf_put_u8(b, ITEM_TOPIC);
-    kafka_resolved_topic_put(b, &(struct kafka_resolved_topic){topic->name, topic->stream, topic->count});
+    kafka_resolved_topic_put(b, &(struct kafka_resolved_topic){topic->name, topic->stream, topic->count, false, topic->last_stream});
     buf_put_varint(b, topic->present);
     for (const struct kafka_partition *p = topic->partitions; p < topic->partitions + topic->count; p++) {
         buf_put_varint(b, p->owner ? p->owner->rank + 1 : 0);

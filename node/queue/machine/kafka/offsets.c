@@ -1,7 +1,7 @@
 /* A group's committed offsets. */
 #include "node/formats/kafka/assignment.h"
 #include "node/queue/machine/kafka/kafka.h"
-#include "node/queue/machine/kafka/private.h"
+#include "node/queue/machine/kafka/ownership.h"
 #include "node/queue/machine/strict_limit.h"
 
 enum { KEY_MAX = 1 + KAFKA_GROUP_NAME_MAX + sizeof(uint32_t) };
@@ -141,6 +141,7 @@ int kafka_op_commit(struct kafka_call *call, struct buf *text)
     if (error || !offsets.size) return error;
     call->group->used_ms = call->machine->now_ms;
     for (struct reader r = reader_of(offsets); kafka_group_offset_next(&r, &value);) {
+        if (kafka_offset_is_obsolete(call->group, &value)) continue; /* as if it had come just before the deletion */
         kafka_offset_inherit_history(call->group, &value);
         kafka_offset_store(call->machine, call->group, &value);
         kafka_pending_supersede(call->machine, call->group, value.stream, UINT64_MAX);

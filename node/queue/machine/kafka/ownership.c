@@ -31,23 +31,34 @@ int64_t kafka_topic_growth(const struct kafka_group *g, const struct kafka_resol
 bool kafka_topic_update(struct kafka_group *g, const struct kafka_resolved_topic *resolved)
 {
     struct kafka_assigned_topic *topic = kafka_topic_of(g, resolved->name);
+    if (topic && resolved->last_stream > topic->last_stream) topic->last_stream = resolved->last_stream;
     if (topic ? topic->present == resolved->partitions && topic->stream == resolved->stream : !resolved->partitions)
         return false;
     kafka_group_account(g, KAFKA_OF_MEMBERS, kafka_topic_growth(g, resolved));
     if (!topic) {
         topic = mem_zalloc(sizeof *topic);
+        topic->last_stream = resolved->last_stream;
         kafka_text_set(&topic->name, resolved->name);
         sorted_set_add(&g->topics, &topic->name);
     }
     /* A position in the former topic of this name means nothing in the new one. */
-    for (uint32_t i = 0; i < topic->count && topic->stream != resolved->stream; i++)
-        topic->partitions[i].is_revoked = topic->partitions[i].owner;
+    for (uint32_t i = 0; i < topic->count && topic->stream != resolved->stream; i++) {
+        struct kafka_partition *p = &topic->partitions[i];
+        if (p->owner) *p = (struct kafka_partition){p->owner, p->target, KAFKA_SINCE_FORMER_TOPIC, .is_revoked = true};
+    }
     if (resolved->partitions > topic->count)
         topic->partitions = mem_realloc(topic->partitions, resolved->partitions * sizeof *topic->partitions);
     while (topic->count < resolved->partitions) topic->partitions[topic->count++] = (struct kafka_partition){0};
     topic->present = resolved->partitions;
     topic->stream = resolved->stream;
     return true;
+}
+
+bool kafka_offset_is_obsolete(const struct kafka_group *g, const struct kafka_group_offset *offset)
+{
+    const struct kafka_partition *p = kafka_partition_of(g, offset->topic, offset->partition);
+    if (!p || !p->owner) return false;
+    return p->since == KAFKA_SINCE_FORMER_TOPIC || offset->stream > kafka_topic_of(g, offset->topic)->last_stream;
 }
 
 struct sorted_cursor kafka_topic_destroy(struct kafka_group *g, struct kafka_assigned_topic *topic)
@@ -148,6 +159,7 @@ bool kafka_member_may_commit(const struct kafka_call *call, const struct kafka_m
     for (struct reader r = reader_of(offsets); kafka_group_offset_next(&r, &offset);) {
         const struct kafka_partition *p = kafka_partition_of(call->group, offset.topic, offset.partition);
         if (p ? p->owner != member || p->since > c->generation : !is_current) return false;
+        if (kafka_offset_is_obsolete(call->group, &offset)) return false;
     }
     return true;
 }

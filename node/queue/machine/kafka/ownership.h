@@ -9,6 +9,7 @@
 #include "node/queue/machine/kafka/private.h"
 
 enum { KAFKA_TOPIC_OVERHEAD = 128, KAFKA_PARTITION_BYTES = 128 }; /* They count among the bytes of the members. */
+enum { KAFKA_SINCE_FORMER_TOPIC = INT32_MAX }; /* The owner got the partition before its topic was deleted. */
 
 struct kafka_partition {
     struct kafka_member *owner, *target; /* may be NULL */
@@ -22,6 +23,7 @@ struct kafka_assigned_topic {
     uint64_t stream;  /* of partition 0. It changes when the topic is created again. */
     uint32_t present; /* The partitions from here on do not exist any more, but may still have an owner. */
     uint32_t count;
+    uint64_t last_stream; /* No lookup has seen a stream with a higher ID. */
     struct kafka_partition *partitions;
     struct buf subscribers; /* pointers to members, only while the assignor runs */
 };
@@ -39,6 +41,9 @@ struct kafka_assigned_topic {
 int64_t kafka_topic_growth(const struct kafka_group *g, const struct kafka_resolved_topic *resolved);
 /* Records what the topology says about a topic. Returns whether anything has changed. */
 bool kafka_topic_update(struct kafka_group *g, const struct kafka_resolved_topic *resolved);
+/* Returns whether the partition's owner is reading a deleted topic of the same name. Commits name no topic ID, so such a
+ * position would make the group skip records of the new topic. */
+bool kafka_offset_is_obsolete(const struct kafka_group *g, const struct kafka_group_offset *offset);
 /* Returns the position of the next one. */
 struct sorted_cursor kafka_topic_destroy(struct kafka_group *g, struct kafka_assigned_topic *topic);
 int64_t kafka_topic_bytes(struct slice name, uint32_t partitions);

@@ -46,7 +46,7 @@ static struct answer send_heartbeat(struct bench *b, unsigned port, int32_t epoc
 static struct answer subscribe(struct bench *b, unsigned port, int32_t epoch, uint64_t stream, uint32_t partitions)
 {
     struct buf topics = {0};
-    kafka_resolved_topic_put(&topics, &(struct kafka_resolved_topic){slice_str("t"), stream, partitions, true});
+    kafka_resolved_topic_put(&topics, &(struct kafka_resolved_topic){slice_str("t"), stream, partitions, true, stream});
     struct answer a =
         send_heartbeat(b, port, epoch, (struct kafka_consumer_heartbeat){.request = slice_str("t"), .topics = buf_slice(&topics)});
     buf_close(&topics);
@@ -140,6 +140,29 @@ static void a_recreated_topic_is_revoked_first(void **state)
     assert_int_equal(report(b, 1, one.epoch, 0).partitions, 3);
 }
 
+static bool has_offsets(const struct bench *b)
+{
+    return kafka_offset_find(b->queues->kafka->timers[0], &(struct kafka_group_offset){slice_str("t"), 0});
+}
+
+/* The commits are for STREAM, which has replaced the stream that the member was given. */
+static void a_position_in_a_deleted_topic_is_not_stored(void **state)
+{
+    struct bench *b = *state;
+    struct answer one = subscribe(b, 1, 0, STREAM - 1, 1);
+    for (unsigned has_noticed = 0; has_noticed < 2; has_noticed++) {
+        if (has_noticed) subscribe(b, 1, one.epoch, STREAM, 1);
+        restart(b);
+        assert_int_equal(commit_in_transaction(b, 1, one.epoch, 0), CONSUMER_GROUP_STALE_GENERATION);
+        assert_int_equal(commit(b, 1, one.epoch, 0), 0);
+        assert_false(has_offsets(b));
+    }
+    struct answer again = report(b, 1, one.epoch, 0);
+    assert_int_equal(commit(b, 1, one.epoch, 0), CONSUMER_GROUP_STALE_EPOCH);
+    assert_int_equal(commit(b, 1, again.epoch, 0), 0);
+    assert_true(has_offsets(b));
+}
+
 static void a_new_member_takes_only_its_share(void **state)
 {
     struct bench *b = *state;
@@ -227,7 +250,7 @@ static struct answer random_step(struct bench *b, struct random *random, unsigne
     case 4:
         if (random_percent(random, 50)) c.generation = 0;
         kafka_resolved_topic_put(&topics, &(struct kafka_resolved_topic){slice_str("t"), STREAM + random_percent(random, 10),
-                                                                         (uint32_t)random_below(random, 6), true});
+                                                                         (uint32_t)random_below(random, 6), true, STREAM});
         kafka_consumer_heartbeat_put(&data, &(struct kafka_consumer_heartbeat){
             1, .request = slice_str("t"), slice_str(port % 2 ? "range" : ""),
             slice_str(random_percent(random, 50) ? "\1t" : ""), buf_slice(&topics)});
@@ -284,6 +307,7 @@ int main(void)
         BENCH_TEST(an_older_epoch_commits_only_what_it_has_owned_since),
         BENCH_TEST(a_member_that_keeps_a_revoked_partition_is_removed),
         BENCH_TEST(a_recreated_topic_is_revoked_first),
+        BENCH_TEST(a_position_in_a_deleted_topic_is_not_stored),
         BENCH_TEST(a_new_member_takes_only_its_share),
         BENCH_TEST(a_new_topic_of_a_pattern_is_divided_at_once),
         BENCH_TEST(several_members_are_removed_together),
