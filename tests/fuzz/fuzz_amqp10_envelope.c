@@ -2,6 +2,7 @@
 /* The stored form of AMQP 1.0 messages. The input is used as a message, whose bare message must come back unchanged, as
  * the annotations of an outcome, as an imported envelope, and as the properties of another protocol. */
 #include "node/formats/amqp10/content.h"
+#include "node/formats/amqp10/delay.h"
 #include "node/formats/amqp10/expiry.h"
 #include "node/formats/amqp10/received.h"
 #include "node/protocols/common/amqp10_delivery.h"
@@ -43,6 +44,16 @@ static void check_expiry(struct content content)
     buf_close(&space);
 }
 
+static void check_due(struct content content)
+{
+    struct buf envelope = {0};
+    struct amqp10_content parts = {.body = content.body, .envelope = content.envelope};
+    amqp10_delay_put_envelope(&envelope, &parts, slice_str("job:1"), slice_str("job"));
+    content.envelope = buf_slice(&envelope);
+    check_delivery(&content, NULL);
+    buf_close(&envelope);
+}
+
 static void check_replay(struct slice entry, const struct slice *bare)
 {
     struct buf scratch = {0}, envelope = {0}, out = {0};
@@ -69,6 +80,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_delivery(&content, &r.message.bare);
         check_annotated(content, r.message.message_annotations, &r.message.bare);
         check_expiry(content);
+        check_due(content);
     }
     check_replay(bytes, is_message ? &r.message.bare : NULL);
     amqp10_received_close(&r);
@@ -79,5 +91,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     content_envelope_is_valid(&plain);
     check_delivery(&plain, NULL);
     check_expiry(plain);
+    check_due(plain);
+    amqp10_delay_due_ms(bytes);
     return 0;
 }

@@ -1,16 +1,21 @@
 """A message is delayed on any queue, and is replaced, cancelled or sent early by its key."""
 
 import contextlib
+import struct
 import time
 import uuid
 
 import amqp
+import confluent_kafka
+import kafka_kit
 import kit
 import mqtt_kit
 import proton
 import proton.utils
 import pytest
 import stomp_kit
+import stream_client
+import stream_kit
 from auth_kit import allow_topics, make_limited_user
 from ctl_kit import Ctl
 from disk_kit import fill_segments
@@ -80,6 +85,19 @@ def check_keys(connection):
     assert ask(connection, "cancel", 7) == 0, "it comes too late"
 
 
+def check_copies(connection):
+    """A copy of a delivered message neither waits again nor replaces the next one with its key."""
+    kit.publish(connection, "orders", [b"first"], headers={**keyed("copied"), "own": 1})
+    assert ask(connection, "send", "copied") == 1
+    wait_ready(connection, "orders", 1)
+    headers = kit.consume(connection, "orders", 1)[0].properties["headers"]
+    assert headers == {"own": 1}
+    kit.publish(connection, "orders", [b"next"], headers=keyed("copied"))
+    kit.publish(connection, "orders", [b"copy"], headers=headers)
+    assert ask(connection, "send", "copied") == 1
+    assert drain(connection, 2) == [b"copy", b"next"]
+
+
 def check_transactions(node, connection):
     kit.publish(connection, "orders", [b"waits"], headers=keyed("tx"))
     with kit.connected(node) as other:
@@ -103,6 +121,7 @@ def test_amqp():
         node, api = set_up(cluster)
         check_delays(connection)
         check_keys(connection)
+        check_copies(connection)
         check_transactions(node, connection)
         check_removed(api, cancelled=3, replaced=1)
         for headers in ({"x-opt-delivery-time": "soon"}, {"x-opt-delivery-delay": 2 ** 60}, keyed(""), keyed("k" * 129), keyed(True),
@@ -150,11 +169,18 @@ def test_amqp10(section):
             for body, key in (b"first", proton.ulong(7)), (b"second", "7"), (b"paid", proton.symbol("paid")), (b"uuid", order):
                 assert is_accepted(keyed(key), body)
             assert [is_accepted({"x-schedule-cancel": key}) for key in ("paid", "paid", order, order)] == [True, False, True, False]
+            assert is_accepted(keyed(order), b"uuid")
+            assert listed(Ctl(node.http_port), "key", "--key", order) == [str(order)]
+            assert ask(connection, "cancel", str(order)) == 1
             assert is_accepted({"x-schedule-send": 7})
-            assert drain(connection, 1) == [b"second"]
+            receiver = client.create_receiver("/queues/orders")
+            message = receiver.receive()
+            receiver.accept()
+            assert message.body == b"second"
+            assert not keyed(7).keys() & {*message.annotations, *(message.properties or {})}
             assert is_accepted(keyed("shared"), b"for another protocol")
             assert ask(connection, "cancel", "shared") == 1
-        check_removed(api, cancelled=3, replaced=1)
+        check_removed(api, cancelled=4, replaced=1)
 
 
 def test_stomp():
@@ -182,8 +208,42 @@ def test_mqtt():
         assert ask(connection, "send", "a", "b", exchange="amq.topic") == 1
         assert drain(connection, 1) == [b"b"]
         check_removed(api, cancelled=1)
-        assert mqtt_kit.code_of(lambda: client.publish("orders", b"", qos=1, user_properties=[("x-schedule-cancel", "a")])) == 0x97
+        assert mqtt_kit.code_of(lambda: client.publish("orders", b"", qos=1, user_properties=[("x-schedule-cancel", "a")])) == 0x83
         assert mqtt_kit.code_of(lambda: client.publish("orders", b"", qos=1, retain=True, user_properties=[("x-schedule-key", "a")]))
+
+
+def test_kafka():
+    """A Kafka producer cannot delay a record, but can copy one that has had its delay"""
+    with kafka_kit.kafka_cluster() as cluster, kit.connected(cluster.nodes[0]) as connection:
+        _, api = set_up(cluster)
+        api.put("/queues/%2F/log", {"durable": True, "arguments": {"x-queue-type": "stream"}})
+        now_ms = int(time.time() * 1000)
+        for headers in {"x-opt-delivery-delay": "1000"}, {"x-opt-delivery-time": str(now_ms + HOUR_MS)}, {"x-schedule-cancel": "k"}:
+            with pytest.raises(confluent_kafka.KafkaException, match="INVALID_RECORD"):
+                kafka_kit.produce(cluster.kafka, "log", [{"value": b"early", "headers": headers}], compression_type="gzip")
+        kit.publish(connection, "log", [b"delay"], headers=keyed("k", 1))
+        kit.publish(connection, "log", [b"time"], headers={"x-opt-delivery-time": int(time.time() * 1000) + 50})
+        copies = [{"value": record.value(), "headers": record.headers()} for record in kafka_kit.read(cluster.kafka, "log", 2)]
+        assert kafka_kit.produce(cluster.kafka, "log", copies) == [2, 3]
+
+
+@pytest.mark.parametrize("reference", ["", "named"])
+def test_stream_protocol(reference):
+    """The stream protocol refuses the messages that ask for a delay, and stores the others of their frame"""
+    base, settings = stream_kit.stream_settings()
+    with kit.cluster(nodes=1, settings=settings), contextlib.closing(stream_client.Client("127.0.0.1", base + 1)) as client:
+        stream_kit.create(client, "log")
+        client.declare(0, "log", reference)
+        due = proton.symbol("x-opt-delivery-time")
+        messages = [bytes(proton.Message(b"body", inferred=True, **fields).encode()) for fields in (
+            {}, {"annotations": {due: proton.timestamp(int(time.time() * 1000) + HOUR_MS)}}, {"annotations": {due: 1}},
+            {"properties": {"x-opt-delivery-delay": 1000}}, {"properties": {"x-opt-delivery-delay": 0}})]
+        frame = b"".join(struct.pack(">QI", i, len(message)) + message for i, message in enumerate(messages, 1))
+        client.send(stream_client.PUBLISH, struct.pack(">Bi", 0, len(messages)) + frame)
+        refused = [struct.unpack(">QH", client.wait_for(stream_client.ERROR).fields[5:]) for _ in range(2)]
+        assert refused == [(2, stream_client.PRECONDITION_FAILED), (4, stream_client.PRECONDITION_FAILED)]
+        client.subscribe(0, "log", 0)
+        assert [message.body for message in stream_kit.read(client, 3)] == messages[::2]
 
 
 def test_keys_on_disk():

@@ -185,6 +185,16 @@ def test_operators():
         kit.wait_for("no schedule is left", lambda: not listed(api))
 
 
+def test_removal_by_a_consumer():
+    """A consumer can end a recurring message that has neither a key nor an ID"""
+    with stomp_kit.stomp_cluster() as cluster, kit.connected(cluster.nodes[0]) as connection:
+        api, client = set_up(cluster.nodes[0]), stomp_kit.logged_in(cluster.nodes[0])
+        client.call("SEND", {"destination": "/amq/queue/ticks", "AMQ_SCHEDULED_PERIOD": 100, "AMQ_SCHEDULED_REPEAT": -1})
+        job = kit.consume(connection, "ticks", 1)[0].properties["headers"]["scheduledJobId"]
+        client.call("SEND", {"destination": "/amq/queue/ticks", "AMQ_SCHEDULER_ACTION": "REMOVE", "scheduledJobId": job})
+        assert not listed(api)
+
+
 def test_standby():
     """A standby publishes nothing until a switchover, and then continues with the next occurrence"""
     with standby_kit.two_sites() as (a, b):
@@ -254,6 +264,43 @@ def test_owner_and_alarm():
         set_alarm(node, False)
         wait_published(api, "own", 40)
         assert gaps(take_times(node, 41)["own"]) == [100] * 39
+
+
+def test_disk_alarm():
+    """Occurrences wait during a disk alarm, and none is lost"""
+    with kit.cluster(nodes=1) as cluster:
+        node = cluster.nodes[0]
+        api, ctl = set_up(node), Ctl(node.http_port)
+        define(api, "often", {"interval-ms": 100, "count": 30})
+        wait_published(api, "often", 1)
+        ctl("set_disk_free_limit", "1000000GB")
+        assert wait_late(api, "often") < 30
+        ctl("set_disk_free_limit", "50MB")
+        assert gaps(take_times(node, 30)["often"]) == [100] * 29
+
+
+def test_retried_occurrences():
+    """Occurrences that wait for a non-durable exchange keep their times, also in a checkpoint, and have their own IDs"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1, "checkpoint.log_bytes": "256KiB"}) as cluster:
+        node = cluster.nodes[0]
+        api = set_up(node)
+        api.put("/exchanges/%2F/later", {"type": "fanout", "durable": False})
+        define(api, "job", {**NEW_YEAR, "exchange": "later"})
+        wait_published(api, "job", 0)
+        kit.kill_and_start(cluster, node)
+        define(api, "job", {"interval-ms": 100, "count": 3, "exchange": "later", "properties": {"message_id": "job"}}, expect=204)
+        wait_published(api, "job", 3)
+        Ctl(node.http_port)("send_schedule", "job", code=65, says="no exchange 'later'")
+        fill_segments(cluster, "queue", [b"other"])  # It causes checkpoints.
+        kit.kill_and_start(cluster, node)
+        api.put("/exchanges/%2F/later", {"type": "fanout", "durable": False})
+        api.post("/bindings/%2F/e/later/q/ticks", {}, expect=201)
+        Ctl(node.http_port)("send_schedule", "job")
+        with kit.connected(node) as connection:
+            properties = [event.properties for event in kit.consume(connection, "ticks", 4)]
+        times = [each["headers"]["x-schedule-time"] for each in properties]
+        assert gaps(sorted(times))[:2] == [100, 100]
+        assert [(each["message_id"], each["headers"]["scheduledJobId"]) for each in properties] == [(f"job:{at}", "job") for at in times]
 
 
 def test_export_and_backup(tmp_path):

@@ -129,6 +129,8 @@ class Route:
             time.sleep(POLL_INTERVAL)
 
     def _explain(self, refused: Refused) -> Failure:
+        if refused.status == 404 and "no exchange" in refused.text:
+            return Failure(f"{refused.text}. Declare it to act on its waiting messages.", DATA)
         if refused.status in (404, 405):
             check_exists(self.call, self.queue)
             return Failure(f"the node at {self.call.url} is too old to inspect messages without redelivering them. Nothing was changed. "

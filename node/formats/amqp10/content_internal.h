@@ -3,6 +3,7 @@
 #define WARREN_NODE_AMQP10_CONTENT_INTERNAL_H
 
 #include "node/formats/amqp10/content.h"
+#include "node/formats/amqp10/envelope.h"
 #include "node/formats/amqp10/message.h"
 #include "node/formats/amqp10/table.h"
 #include "node/formats/message/properties.h"
@@ -45,6 +46,14 @@ void amqp10_header_value_put(struct buf *b, const struct amqp_value *value);
 
 /* Returns true if a header of this name becomes an annotation. */
 bool amqp10_header_is_annotation(struct slice key);
+
+/* --- expiry.c --- */
+
+/* Takes the next section off `sections` if it is the wanted one. */
+bool amqp10_take_section(struct slice *sections, unsigned wanted, struct amqp10_value *section);
+
+/* Returns true if the message with this envelope and body has a footer. */
+bool amqp10_envelope_has_footer(const struct amqp10_envelope *envelope, struct slice body);
 
 /* --- outgoing.c --- */
 

@@ -8,6 +8,7 @@
 #include "node/formats/amqp10/content_internal.h"
 #include "node/formats/amqp10/deaths.h"
 #include "node/formats/amqp10/message.h"
+#include "node/formats/message/delay.h"
 #include "node/formats/message/properties.h"
 #include "node/formats/message/table.h"
 
@@ -60,9 +61,24 @@ static void put_plain(struct buf *b, const struct amqp10_value *v)
     amqp_array_put_value(b, &value);
 }
 
+/* Returns the size of the text. */
+static int format_uuid(char text[UUID_TEXT_SIZE], const char *prefix, struct slice uuid)
+{
+    int size = snprintf(text, UUID_TEXT_SIZE, "%s", prefix);
+    for (unsigned i = 0; i < uuid.size; i++) {
+        bool dash = i == 4 || i == 6 || i == 8 || i == 10;
+        size += snprintf(text + size, UUID_TEXT_SIZE - (size_t)size, "%s%02x", dash ? "-" : "", uuid.data[i]);
+    }
+    return size;
+}
+
+/* Operators and clients of other protocols name the key of a delayed message by its text. */
 static void put_entry(struct buf *b, struct slice key, const struct amqp10_value *v, bool keeps_times)
 {
-    if (keeps_times && v->type == AMQP10_TIMESTAMP)
+    char text[UUID_TEXT_SIZE];
+    if (v->type == AMQP10_UUID && delay_header_is_key(key))
+        amqp_table_put_value(b, key, &(struct amqp_value){.type = 'S', .bytes = slice_of(text, (size_t)format_uuid(text, "", v->bytes))});
+    else if (keeps_times && v->type == AMQP10_TIMESTAMP)
         amqp_table_put_value(b, key, &(struct amqp_value){.type = 'T', .integer = v->integer / SECOND_MS});
     else amqp10_header_put(b, key, v);
 }
@@ -186,11 +202,7 @@ static void read_id(struct amqp_properties *p, uint16_t flag, struct slice *prop
     } else if (v->type == AMQP10_ULONG) {
         size = snprintf(text, UUID_TEXT_SIZE, "%" PRIu64, v->number);
     } else if (v->type == AMQP10_UUID) {
-        size = snprintf(text, UUID_TEXT_SIZE, UUID_PREFIX);
-        for (unsigned i = 0; i < v->bytes.size; i++) {
-            bool dash = i == 4 || i == 6 || i == 8 || i == 10;
-            size += snprintf(text + size, UUID_TEXT_SIZE - (size_t)size, "%s%02x", dash ? "-" : "", v->bytes.data[i]);
-        }
+        size = format_uuid(text, UUID_PREFIX, v->bytes);
     } else {
         if (is_bytes(v)) amqp_table_put_string(headers, header, v->bytes);
         return;

@@ -11,8 +11,7 @@ struct fields {
     int64_t expiry_ms;
 };
 
-/* Takes the next section off `sections` if it is the wanted one. */
-static bool take_section(struct slice *sections, unsigned wanted, struct amqp10_value *section)
+bool amqp10_take_section(struct slice *sections, unsigned wanted, struct amqp10_value *section)
 {
     struct reader r = reader_of(*sections);
     if (!amqp10_next(&r, section) || amqp10_section_of(section) != wanted) return false;
@@ -23,7 +22,7 @@ static bool take_section(struct slice *sections, unsigned wanted, struct amqp10_
 static bool take_fields(struct slice *sections, struct fields *fields)
 {
     struct amqp10_value list, field;
-    if (!take_section(sections, AMQP10_PROPERTIES, &list) || list.type != AMQP10_LIST) return false;
+    if (!amqp10_take_section(sections, AMQP10_PROPERTIES, &list) || list.type != AMQP10_LIST) return false;
     struct reader r = reader_of(list.bytes);
     for (unsigned i = 0; i < AMQP10_ABSOLUTE_EXPIRY_TIME; i++)
         if (!amqp10_next(&r, &field)) return false;
@@ -35,7 +34,7 @@ static bool take_fields(struct slice *sections, struct fields *fields)
     return true;
 }
 
-static bool has_footer(const struct amqp10_envelope *envelope, struct slice body)
+bool amqp10_envelope_has_footer(const struct amqp10_envelope *envelope, struct slice body)
 {
     struct buf bare = {0};
     struct amqp10_message message;
@@ -56,7 +55,7 @@ static void put_piece(struct buf *out, const struct fields *fields, struct slice
     buf_put_slice(out, fields->after);
     amqp10_close(out, at, fields->count);
 
-    if (!take_section(&rest, AMQP10_APPLICATION_PROPERTIES, &map) || map.type != AMQP10_MAP)
+    if (!amqp10_take_section(&rest, AMQP10_APPLICATION_PROPERTIES, &map) || map.type != AMQP10_MAP)
         map = (struct amqp10_value){.bytes = slice_str("")};
     amqp10_put_descriptor(out, AMQP10_APPLICATION_PROPERTIES);
     at = amqp10_open_map(out);
@@ -108,7 +107,7 @@ bool amqp10_expiry_clear(struct amqp10_content *content, struct buf *space)
     if (!amqp10_envelope_read(content->envelope, content->body.size, &envelope) || !envelope.pieces.size) return false;
     struct reader pieces = reader_of(envelope.pieces);
     struct slice first = reader_counted(&pieces);
-    if (!take_fields(&first, &fields) || has_footer(&envelope, content->body) ||
+    if (!take_fields(&first, &fields) || amqp10_envelope_has_footer(&envelope, content->body) ||
         amqp_properties_decode(content->properties, &p))
         return false;
 

@@ -4,6 +4,7 @@
 #include "node/formats/amqp10/content_internal.h"
 #include "node/formats/amqp10/deaths.h"
 #include "node/formats/amqp10/envelope.h"
+#include "node/formats/message/delay.h"
 #include "node/formats/message/table.h"
 
 /* A map of annotations that is being appended. */
@@ -19,7 +20,7 @@ bool amqp10_annotation_is_derived(struct slice key)
     return slice_is(key, ANNOTATION_EXCHANGE) || slice_is(key, ANNOTATION_ROUTING_KEY) ||
            slice_is(key, ANNOTATION_CC) || slice_is(key, ANNOTATION_DEATHS) || slice_is(key, "x-death") ||
            split_begins(key, "x-first-death-") || split_begins(key, "x-last-death-") || split_begins(key, "x-half-") ||
-           slice_is(key, "x-delay");
+           slice_is(key, "x-delay") || slice_is(key, DELAY_OCCURRENCE_HEADER);
 }
 
 static struct slice name_of(const struct amqp10_value *key)

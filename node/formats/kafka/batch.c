@@ -3,6 +3,7 @@
 #include <isa-l/crc.h>
 
 #include "base/hash.h"
+#include "node/formats/message/delay.h"
 
 enum {
     MAGIC = 2,
@@ -180,6 +181,15 @@ static uint64_t hash_record(const struct kafka_record *record, uint64_t hash)
     return hash;
 }
 
+static void note_delay(struct kafka_batch *batch, struct slice headers)
+{
+    struct slice name, value;
+    for (struct reader r = reader_of(headers); kafka_header_next(&r, &name, &value);) {
+        uint64_t due_ms = delay_header_due_ms(name, &(struct amqp_value){.type = value.data ? 'S' : 'V', .bytes = value});
+        if (due_ms > batch->due_ms) batch->due_ms = due_ms;
+    }
+}
+
 enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, struct buf *scratch,
                                       struct kafka_batch *batch, const char **reason)
 {
@@ -195,7 +205,7 @@ enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, st
     if (result != KAFKA_DECOMPRESSED) return refuse(KAFKA_INVALID_RECORD, reason, "the batch cannot be decompressed");
     batch->max_timestamp = KAFKA_NO_TIMESTAMP;
     batch->min_timestamp = INT64_MAX;
-    batch->content_hash = 0;
+    batch->content_hash = batch->due_ms = 0;
     batch->lacks_key = false;
     for (size_t headers = 0; kafka_records_next(&reader, &record);) {
         if (batch->producer_id >= 0) batch->content_hash = hash_record(&record, batch->content_hash);
@@ -203,6 +213,7 @@ enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, st
         if (record.timestamp != KAFKA_NO_TIMESTAMP && record.timestamp < batch->min_timestamp)
             batch->min_timestamp = record.timestamp;
         batch->lacks_key |= !record.key.data;
+        if (record.header_count) note_delay(batch, record.headers);
         headers += record.header_count;
         if (headers > HEADERS_PER_BATCH + HEADERS_PER_STORED_BYTE * records.size)
             return refuse(KAFKA_MESSAGE_TOO_LARGE, reason, "the batch has too many headers for its compressed size");

@@ -37,6 +37,7 @@ struct kafka_batch {
     uint64_t content_hash;
     /* It also sets these. */
     int64_t min_timestamp; /* Of the records that have one; otherwise INT64_MAX. */
+    uint64_t due_ms;       /* The latest delay_header_due_ms() of the records. */
     bool lacks_key;        /* A record has a null key. */
 };
 

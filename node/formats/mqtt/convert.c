@@ -4,6 +4,7 @@
 
 #include "base/hex.h"
 #include "base/split.h"
+#include "node/formats/message/delay.h"
 #include "node/formats/message/table.h"
 #include "node/formats/mqtt/topic.h"
 
@@ -106,7 +107,8 @@ void mqtt_convert_forwarded(struct buf *out, const struct mqtt_properties *prope
 {
     struct mqtt_property p;
     for (struct reader r = reader_of(properties->bytes); mqtt_property_next(&r, &p);)
-        if (p.id != MQTT_TOPIC_ALIAS && p.id != MQTT_MESSAGE_EXPIRY && p.id != MQTT_WILL_DELAY)
+        if (p.id != MQTT_TOPIC_ALIAS && p.id != MQTT_MESSAGE_EXPIRY && p.id != MQTT_WILL_DELAY &&
+            (p.id != MQTT_USER_PROPERTY || !delay_header_is_spent(p.name)))
             buf_put_slice(out, p.bytes);
 }
 

@@ -3,24 +3,31 @@
 #include <stdio.h>
 
 #include "base/u64.h"
+#include "node/formats/message/delay.h"
 #include "node/protocols/rules/publish_internal.h"
 #include "router/jms.h"
 #include "router/members.h"
 
-void publish_name_client(struct publish_plan *plan, int64_t client)
+static void prepend_header(struct publish_plan *plan, const char *name, int64_t value)
 {
     struct content *content = &plan->message.publish.content;
     struct amqp_properties_brief brief;
     struct buf headers = {0}, properties = {0};
     CHECK(!amqp_properties_brief(content->properties, &brief));
-    if (jms_find_client_number(brief.headers) == client) return;
-    amqp_table_put_integer(&headers, JMS_NO_LOCAL_KEY, client);
+    amqp_table_put_integer(&headers, name, value);
     buf_put_slice(&headers, brief.headers);
     amqp_properties_replace_headers(&properties, content->properties, buf_slice(&headers), 0);
     buf_close(&headers);
     buf_close(&plan->properties);
     plan->properties = properties;
     content->properties = buf_slice(&plan->properties);
+}
+
+void publish_name_client(struct publish_plan *plan, int64_t client)
+{
+    struct amqp_properties_brief brief;
+    CHECK(!amqp_properties_brief(plan->message.publish.content.properties, &brief));
+    if (jms_find_client_number(brief.headers) != client) prepend_header(plan, JMS_NO_LOCAL_KEY, client);
 }
 
 static enum rule_result check(struct principal *p, uint64_t delay_ms, const struct publish_plan *plan,
@@ -87,7 +94,7 @@ enum rule_result publish_read_schedule_key(const struct principal *p, struct sli
                                            struct refusal *refusal)
 {
     static const char *const names[] = {
-        [SCHEDULE_REPLACE] = "x-schedule-key", [SCHEDULE_CANCEL] = "x-schedule-cancel", [SCHEDULE_SEND] = "x-schedule-send"};
+        [SCHEDULE_REPLACE] = DELAY_KEY_HEADER, [SCHEDULE_CANCEL] = "x-schedule-cancel", [SCHEDULE_SEND] = "x-schedule-send"};
     struct amqp_marks *marks = &plan->marks;
     struct amqp_value v;
     for (unsigned action = SCHEDULE_REPLACE; action <= SCHEDULE_SEND; action++) {
@@ -120,7 +127,20 @@ enum rule_result publish_act_on_delayed(struct publisher *publisher, enum schedu
     return publish_delay(publisher, plan->message.publish.content.exchange, true, 0, plan, refusal);
 }
 
-/* ActiveMQ names a job after its message. */
+/* ActiveMQ names a job after its message. Without a usable ID it gets a random key, which its occurrences tell to consumers. */
+static void name_job(const struct principal *p, struct slice message_id, struct publish_plan *plan)
+{
+    struct amqp_marks *marks = &plan->marks;
+    uint64_t random;
+    marks->schedule_action = SCHEDULE_REPLACE;
+    marks->schedule_serial = 0;
+    if (publish_read_key(&(struct amqp_value){.type = 'S', .bytes = message_id}, &marks->schedule_key)) return;
+    p->backend->random_bytes(p->backend->self, &random, sizeof random);
+    struct amqp_value key = {.type = 'l', .integer = (int64_t)(random >> 1)};
+    CHECK(publish_read_key(&key, &marks->schedule_key));
+    prepend_header(plan, DELAY_KEY_HEADER, key.integer);
+}
+
 enum rule_result publish_plan_recurrence(const struct principal *p, const struct publish_request *request, struct publish_plan *plan,
                                          struct refusal *refusal)
 {
@@ -132,11 +152,8 @@ enum rule_result publish_plan_recurrence(const struct principal *p, const struct
     recurrence_encode(&plan->recurrence, &rule);
     marks->recurrence = buf_slice(&plan->recurrence);
     if (!marks->schedule_action && !has_further_keys(plan, request->brief->headers) &&
-        !amqp_properties_decode(request->properties, &properties) &&
-        publish_read_key(&(struct amqp_value){.type = 'S', .bytes = properties.message_id}, &marks->schedule_key)) {
-        marks->schedule_action = SCHEDULE_REPLACE;
-        marks->schedule_serial = 0;
-    }
+        !amqp_properties_decode(request->properties, &properties))
+        name_job(p, properties.message_id, plan);
     return check_level(p, refusal);
 }
 

@@ -1,5 +1,6 @@
 /* Publishers: from frames to batches of a log, and back to lists of ids. */
 #include "base/circular.h"
+#include "node/formats/amqp10/delay.h"
 #include "node/protocols/rules/object_budget.h"
 #include "node/protocols/stream/message.h"
 #include "node/protocols/stream/session_internal.h"
@@ -175,18 +176,38 @@ static void refuse_rest(struct stream_session *s, const struct stream_frame *f, 
     buf_close(&ids);
 }
 
+static bool is_delayed(const struct stream_session *s, struct slice message)
+{
+    uint64_t due_ms = amqp10_delay_due_ms(message);
+    return due_ms && due_ms > session_wall_ms(s->principal.settings);
+}
+
+/* A log cannot hold a message back. Compressed batches are never opened, because they may use the client's own format. */
+static bool asks_for_delay(const struct stream_session *s, const struct stream_message *m)
+{
+    if (!m->batch) return is_delayed(s, m->bytes);
+    for (struct reader r = reader_of(m->bytes); m->compression == STREAM_PLAIN && reader_left(&r);)
+        if (is_delayed(s, reader_bytes(&r, reader_be32(&r)))) return true;
+    return false;
+}
+
 static void publish(struct stream_session *s, struct stream_publisher *p, const struct stream_frame *f)
 {
-    struct reader r = reader_of(f->bytes);
+    struct reader r = reader_of(f->bytes), nothing = reader_of(slice_str(""));
     struct stream_message m;
     bool more = stream_message_next(&r, f->version, &m);
     while (more && m.messages) {
+        if (asks_for_delay(s, &m)) {
+            refuse_rest(s, f, &nothing, &m, STREAM_PRECONDITION_FAILED);
+            more = stream_message_next(&r, f->version, &m);
+            continue;
+        }
         struct stream_batch *b = open_batch(s, p, f->id);
         struct command_append append = {0};
         do {
             add(s, b, &append, &m);
             more = stream_message_next(&r, f->version, &m);
-        } while (more && m.messages && s->entries.size + m.entry.size <= STREAM_BATCH_BYTES);
+        } while (more && m.messages && s->entries.size + m.entry.size <= STREAM_BATCH_BYTES && !asks_for_delay(s, &m));
         send_batch(s, p, &append);
     }
     if (more) refuse_rest(s, f, &r, &m, STREAM_PRECONDITION_FAILED);

@@ -268,10 +268,12 @@ def case_scheduler(c: Any) -> None:
 
 def check_recurring(c: Any) -> None:
     receiver, sender = receiver_of(c, "again", QUEUE), producer(c, "again", QUEUE)
-    sender.send(Message(body="properties", ttl=60, expiry_time=time.time() + 60,
+    sender.send(Message(body="properties", id="ID:first", subject="s", ttl=60, expiry_time=time.time() + 60,
                         properties={"AMQ_SCHEDULED_DELAY": 1, "AMQ_SCHEDULED_PERIOD": 20, "AMQ_SCHEDULED_REPEAT": 2, "colour": "red"}))
     for message in [receiver.receive() for _ in range(3)]:
-        equal((message.body, message.properties, message.expiry_time, message.ttl), ("properties", {"colour": "red"}, 0, 60))
+        equal((message.body, message.subject, message.expiry_time, message.ttl), ("properties", "s", 0, 60))
+        equal(message.properties, {"colour": "red", "scheduledJobId": "ID:first"})
+        equal(message.id, f"ID:first:{int(message.annotations['x-schedule-time'])}")
     transaction = Transaction(c)
     transaction.proton.send(sender.link, Message(body="annotations", annotations={symbol("x-opt-delivery-repeat"): 1,
                                                                                   symbol("x-opt-delivery-period"): 1}))

@@ -111,7 +111,10 @@ static enum kafka_error check_batch(struct kafka_session *s, const struct kafka_
     *reason = "the record batch is larger than max.message.bytes";
     if (records.size > size_max || records.size > rules->batch_size_max) return KAFKA_MESSAGE_TOO_LARGE;
     enum kafka_error error = kafka_batch_validate(records, size_max, &kafka_writes_of(s)->scratch, batch, reason);
-    if (error || !rules->needs_keys || !batch->lacks_key) return error;
+    if (error) return error;
+    *reason = "a Kafka producer cannot delay or cancel a record; remove its x-opt-delivery-* and x-schedule-* headers";
+    if (batch->due_ms && batch->due_ms > session_wall_ms(s->principal.settings)) return KAFKA_INVALID_RECORD;
+    if (!rules->needs_keys || !batch->lacks_key) return KAFKA_OK;
     *reason = "a compacted topic cannot accept a record without a key";
     return KAFKA_INVALID_RECORD;
 }

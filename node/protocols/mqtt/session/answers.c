@@ -51,7 +51,8 @@ void mqtt_flush_answers(struct mqtt_session *s)
             return;
         }
         /* A refusal at QoS 2 ends the connection, whose packet IDs are no longer those of the record. */
-        if (confirm.outcome == CONFIRM_REFUSED)
+        if (confirm.outcome == CONFIRM_REFUSED && answer->needs_delayed) answer->reason = MQTT_IMPLEMENTATION_ERROR;
+        else if (confirm.outcome == CONFIRM_REFUSED)
             answer->reason = answer->type == MQTT_PUBACK ? MQTT_QUOTA_EXCEEDED : MQTT_ERROR;
         else if (counts && answer->type) counts->confirmed++;
     }

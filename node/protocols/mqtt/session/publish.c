@@ -132,7 +132,9 @@ static void send_planned(struct mqtt_session *s, const struct mqtt_packet *p, st
     }
     if (m->qos == 2) mqtt_ids_add(&s->inbound.received, p->id);
     s->inbound.requested += m->qos > 0;
-    mqtt_expect_answer(s, answer_to(p, is_unheard ? MQTT_NO_SUBSCRIBERS : MQTT_SUCCESS));
+    struct mqtt_answer answer = answer_to(p, is_unheard ? MQTT_NO_SUBSCRIBERS : MQTT_SUCCESS);
+    answer.needs_delayed = plan->is_scheduled && plan->marks.schedule_action > SCHEDULE_REPLACE;
+    mqtt_expect_answer(s, answer);
     mqtt_storing_note_publish(s, m, path);
     publish_send(&s->publisher, &plan->message, s->conn.now_ms);
     buf_close(&targets);

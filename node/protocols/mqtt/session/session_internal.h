@@ -70,6 +70,7 @@ struct mqtt_answer {
     uint16_t id;
     uint8_t type; /* 0: nothing. */
     uint8_t reason;
+    bool needs_delayed; /* It cancels or sends a delayed message, so a refusal means that none waits. */
 };
 
 struct mqtt_inbound {

@@ -67,7 +67,7 @@ static void encode_postponed(void *arg, struct pending_message *d)
 {
     const struct encoding *e = arg;
     struct buf *b = checkpoint_manifest(e->checkpoint);
-    bool again = pending_may_retry(d);
+    bool again = pending_may_retry(d) || pending_is_occurrence(d);
     fiber_worked(checkpoint_fiber(e->checkpoint), COST_ITEM);
     CHECK(again || d->kind == PENDING_DELAYED);
     CHECK(!d->number);
@@ -81,7 +81,7 @@ static void encode_postponed(void *arg, struct pending_message *d)
         buf_put_counted(b, d->targets);
     }
     if (!pending_kind_is_dead_letter(d->kind)) encode_names(b, d);
-    if (d->is_overtaken) buf_put_le64(b, d->details.encoded);
+    if (d->is_overtaken || pending_is_occurrence(d)) buf_put_le64(b, d->details.encoded);
 }
 
 void forwarding_encode_pending(struct queue_machine *m, struct checkpoint *c)
@@ -112,8 +112,8 @@ static void restore_targets(struct reader *r, struct pending_message *d)
     CHECK(r->at);
     CHECK(!d->targets.size);
     struct slice targets = reader_counted(r);
-    if (targets.size % 8 || !pending_may_retry(d)) reader_fail(r);
-    if (!r->failed) pending_set_targets(d, targets);
+    if (targets.size % 8 || (targets.size && !pending_may_retry(d))) reader_fail(r);
+    if (!r->failed && targets.size) pending_set_targets(d, targets);
 }
 
 static void restore_recurrence(struct reader *r, struct pending_message *d)
@@ -186,7 +186,8 @@ static void restore_postponed(struct queue_machine *m, struct reader *r)
         if (d->kind == PENDING_CONTROL) reader_fail(r);
         restore_targets(r, d);
         if (!pending_kind_is_dead_letter(d->kind)) restore_names(r, d);
-        if (d->is_overtaken) d->details.encoded = reader_le64(r);
+        if (d->is_overtaken || d->kind == PENDING_DELAYED) d->details.encoded = reader_le64(r);
+        if (!pending_may_retry(d) && (!pending_is_occurrence(d) || !machine_has(m, SINCE_SCHEDULE_KEYS))) reader_fail(r);
         pending_count(m, d);
     } else {
         restore_names(r, d);
@@ -218,6 +219,7 @@ static void digest_postponed(void *arg, struct pending_message *d)
     uint64_t aim = pending_may_retry(d) ? hash_slice(d->targets) ^ hash_u64(d->source) : hash_slice(d->destination);
     CHECK(!d->lanes);
     if (d->key.size) aim += hash_slice(d->key);
+    if (pending_is_occurrence(d)) aim += d->details.occurrence_ms;
     if (d->recurring) aim += hash_slice(d->recurring->rule) ^ hash_u64(d->recurring->time_ms ^ hash_u64(d->recurring->published));
     sum->value += 1 + hash_u64(d->due_ms ^ hash_u64(d->serial ^ aim ^ (uint64_t)d->kept.content.size << 32));
     fiber_worked(sum->fiber, COST_ITEM);

@@ -15,7 +15,7 @@ void postponed_insert(struct queue_machine *m, struct pending_message *d)
     CHECK(!d->number);
     CHECK(!d->lanes);
     pending_charge(m, d);
-    if (d->kind == PENDING_DELAYED && machine_has(m, SINCE_DELAYED_RUNS)) {
+    if (d->kind == PENDING_DELAYED && !pending_is_occurrence(d) && machine_has(m, SINCE_DELAYED_RUNS)) {
         delayed_insert(m, d);
         return;
     }
@@ -129,7 +129,6 @@ void pending_retry_later(struct queue_machine *m, struct pending_message *d, uin
 {
     CHECK(pending_may_retry(d) || d->kind == PENDING_DELAYED);
     delayed_count_outside(m, d, false);
-    if (d->kind == PENDING_DELAYED) d->details.occurrence_ms = 0; /* A schedule does not store it. */
     d->number = 0;
     d->due_ms = timer_end_ms(m, after_ms);
     d->serial = ++m->forwarding->last_serial;

@@ -154,4 +154,10 @@ void forwarding_encode_pending(struct queue_machine *m, struct checkpoint *c);
 void forwarding_restore_pending(struct queue_machine *m, struct reader *r);
 void forwarding_digest_pending(const struct queue_machine *m, struct buf *b, struct fiber *f);
 
+/* An occurrence that is scheduled waits among the retries in memory, because the entry of a run has no space for its time. */
+static inline bool pending_is_occurrence(const struct pending_message *d)
+{
+    return d->kind == PENDING_DELAYED && d->details.occurrence_ms;
+}
+
 #endif

@@ -106,6 +106,7 @@ static struct pending_message *create_occurrence(struct queue_machine *m, const 
 void recurring_send(struct queue_machine *m, const struct pending_message *d)
 {
     struct pending_message *copy = create_occurrence(m, d);
+    copy->details.occurrence_ms = machine_clock_wall_ms(&m->clock, m->now_ms);
     copy->due_ms = m->now_ms;
     copy->serial = ++m->forwarding->last_serial;
     postponed_insert(m, copy);

@@ -12,10 +12,10 @@ static bool accepts_kind(uint8_t kind)
            kind == PENDING_ABANDONED;
 }
 
-/* The entry of a retry has no space for a trace position. */
+/* The entry of a retry has no space for a trace position, or for the time of an occurrence. */
 bool spill_accepts(const struct pending_message *d)
 {
-    return accepts_kind(d->kind) && (d->number || !d->is_traced);
+    return accepts_kind(d->kind) && (d->number || (!d->is_traced && !pending_is_occurrence(d)));
 }
 
 void spill_class_encode(const struct pending_message *d, struct buf *b)
