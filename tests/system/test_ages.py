@@ -64,7 +64,7 @@ def test_queue():
 
 
 def test_streams_and_kafka_groups():
-    """Every node knows the lag of consumers, stored offsets and groups; a group without a commit has none"""
+    """Every node knows the lag of consumers, stored offsets and groups; a group without a commit counts from the start"""
     with kafka_cluster(3, settings={"cluster.replicas": 1}) as cluster:
         first = cluster.nodes[0]
         create_topic(cluster.kafka, "orders", 1)
@@ -84,7 +84,7 @@ def test_streams_and_kafka_groups():
             for api in map(Api, cluster.nodes):
                 def lag(group, api=api):
                     return next(one["lag_seconds"] for one in api.get("/kafka/groups") if one["name"] == group)
-                assert lag("stuck") is None, "it may as well have begun at the end"
+                check_older(lambda: lag("stuck"))
                 check_newer(lambda: lag("late"))
                 assert lag("done") == 0
                 check_newer(lambda api=api: api.get("/kafka/groups/%2F/late")["offsets"][0]["lag_seconds"])

@@ -78,11 +78,18 @@ def test_lag_before_the_first_commit() -> None:
             group = kit.wait_for("a lag in seconds", lambda: (found := api.get(path))["lag_seconds"] and found)
             rows = sorted((row["partition"], row["offset"], row["lag"], row["lag_seconds"] > 0) for row in group["offsets"])
             assert (group["lag"], group["topics"]) == (9, {"orders": 9})
+            assert (group["lag_is_upper_bound"], group["committed_lag_seconds"]) == (True, 0)
             assert rows == [(0, None, 6, True), (1, None, 3, True), (2, None, 0, False)]
             assert [one["lag"] for one in Ctl(node.http_port).json("list_kafka_groups")] == [9]
             assert sorted(one["lag"] for one in Ctl(node.http_port).json("list_kafka_offsets")) == [0, 3, 6]
+            for listing in "list_kafka_groups", "list_kafka_offsets":
+                Ctl(node.http_port)(listing, says="The lag is an upper bound for: stuck.")
             metrics, labels = node.get("/metrics", timeout=kit.PATIENCE)[1].decode(), 'vhost="/",consumer_group="stuck"'
             assert f'warren_kafka_group_lag{{{labels},topic="orders"}} 9\n' in metrics
             assert float(metrics.partition(f"warren_kafka_group_lag_seconds{{{labels}}}")[2].split()[0]) > 0
             member.commit(offsets=[TopicPartition("orders", 0, 10)], asynchronous=False)
             assert api.get(path)["lag"] == 3
+            assert float(metrics.partition(f"warren_kafka_group_committed_lag_seconds{{{labels}}}")[2].split()[0]) == 0
+            member.commit(offsets=[TopicPartition("orders", 1, 1)], asynchronous=False)
+            group = kit.wait_for("a lag in seconds", lambda: (found := api.get(path))["committed_lag_seconds"] and found)
+            assert (group["lag"], group["lag_is_upper_bound"], group["lag_seconds"]) == (2, False, group["committed_lag_seconds"])

@@ -1,6 +1,8 @@
 """Kafka's consumer groups, with their members, offsets and lag."""
 
-from ..cli import columns
+import sys
+
+from ..cli import columns, escape
 from ..cli.call import Call
 from ..cli.formatters import Report, Rows
 from ..cli.outcome import DATA, Failure
@@ -15,7 +17,8 @@ def partitions(member: Found, _: str) -> list[str]:
 
 
 GROUP_DEFAULT = ["name", "state", "member_count", "lag", "topics"]
-GROUP = {name: columns.field() for name in (*GROUP_DEFAULT, "lag_seconds", "type", "generation", "protocol", "protocol_type", "node")}
+GROUP = {name: columns.field() for name in (*GROUP_DEFAULT, "lag_seconds", "committed_lag_seconds", "lag_is_upper_bound", "type",
+                                            "generation", "protocol", "protocol_type", "node")}
 GROUP["topics"] = lambda group, _: list(group["topics"])
 OFFSET_DEFAULT = ["group", "topic", "partition", "offset", "end_offset", "lag", "member_id"]
 OFFSET = {name: columns.field() for name in (*OFFSET_DEFAULT, "lag_seconds", "stream", "metadata")}
@@ -34,6 +37,12 @@ def missing(call: Call, name: str) -> Failure:
     return Failure(f"there is no Kafka consumer group '{name}' in vhost '{call.vhost}'", DATA)
 
 
+def note_upper_bounds(groups: set[str]) -> None:
+    if groups:
+        print(escape.line(f"The lag is an upper bound for: {', '.join(sorted(groups))}. A partition without a commit counts from its "
+                          "first record, even if its consumer began at the end."), file=sys.stderr)
+
+
 def parts(call: Call, key: str) -> list[Found]:
     """Returns the members or the offsets of the chosen groups."""
     if not (name := call.option("group")):
@@ -50,6 +59,7 @@ def parts(call: Call, key: str) -> list[Found]:
          examples=[("list_kafka_groups name lag", "show how many records each group has not committed")])
 def list_kafka_groups(call: Call) -> Rows:
     found = call.api.get(f"{path_of('kafka', 'groups', call.vhost)}?name={quote(call.option('name', ''))}")
+    note_upper_bounds({group["name"] for group in found if group.get("lag_is_upper_bound")})
     return rows_of(call, GROUP, GROUP_DEFAULT, found)
 
 
@@ -58,7 +68,9 @@ def list_kafka_groups(call: Call) -> Rows:
          banner=lambda call: f"Listing Kafka offsets for vhost {call.vhost} ...", details=[column_help(OFFSET), GROUP_HELP],
          examples=[("list_kafka_offsets --group billing", "find the partition in which a group has fallen behind")])
 def list_kafka_offsets(call: Call) -> Rows:
-    return rows_of(call, OFFSET, OFFSET_DEFAULT, parts(call, "offsets"))
+    found = parts(call, "offsets")
+    note_upper_bounds({row["group"] for row in found if row["offset"] is None and row["lag"]})
+    return rows_of(call, OFFSET, OFFSET_DEFAULT, found)
 
 
 @command("list_kafka_members", PARTS_USAGE, "Lists the members of Kafka consumer groups with their partitions", SECTION, OWN,

@@ -18,7 +18,8 @@ enum { ASSIGNED_PARTITIONS_MAX = 100000 /* that are shown of one group */ };
 /* Each item of the copy belongs to the last item of a kind before it. */
 enum copied { COPIED_RAFT_GROUP, COPIED_GROUP, COPIED_MEMBER, COPIED_OFFSET, COPIED_UNCOMMITTED };
 
-/* Until kafka_survey_complete(), a group lists its places with a lag: a stream, an offset, and the index of its row or -1. */
+/* Until kafka_survey_complete(), a group lists its places with a lag: a stream, an offset, the index of its row or -1,
+ * and true if the offset is not a committed one. */
 #define PLACES "places"
 
 enum { ANSWER_BYTES = 128 << 10 }; /* Beyond so many copied bytes, the other Raft groups wait for the next round. */
@@ -65,7 +66,8 @@ static void copy_offset(struct survey *v, enum copied kind, const struct kafka_g
 }
 
 /* An assigned partition without a commit counts from its start, or a member that is stuck on its first record would show no
- * lag. `copied` has the streams that the group has listed already. */
+ * lag. That is an upper bound: a Fetch names no group, so a member that began at the end looks the same.
+ * `copied` has the streams that the group has listed already. */
 static void copy_uncommitted(struct survey *v, const struct kafka_group *group, struct slice vhost, struct map_u64 *copied)
 {
     struct kafka_group_member member;
@@ -213,10 +215,11 @@ static void describe_member(struct survey *v, struct reader *r)
     json_array_append_new(json_object_get(v->group, "members"), o);
 }
 
-static void add_place(struct survey *v, uint64_t stream, uint64_t offset, bool has_row)
+static void add_place(struct survey *v, uint64_t stream, uint64_t offset, bool has_row, bool is_committed)
 {
     json_int_t row = has_row ? (json_int_t)json_array_size(json_object_get(v->group, "offsets")) - 1 : -1;
-    json_array_append_new(json_object_get(v->group, PLACES), json_pack("[o, o, I]", json_number(stream), json_number(offset), row));
+    json_array_append_new(json_object_get(v->group, PLACES),
+                          json_pack("[o, o, I, b]", json_number(stream), json_number(offset), row, !is_committed));
 }
 
 /* Without details, an offset gets a row only if its lag remains to be found. Such a row has a LOG_ID. */
@@ -242,7 +245,7 @@ static void describe_offset(struct survey *v, struct reader *r, bool is_committe
     if (row) json_put(row, "lag_seconds", json_real(0));
     if (!json_object_get(v->group, PLACES)) json_put(v->group, PLACES, json_array());
     if (end == UINT64_MAX || log_lag(use->unreadable, (uint64_t)offset.offset, end))
-        add_place(v, offset.stream, (uint64_t)offset.offset, row != NULL);
+        add_place(v, offset.stream, (uint64_t)offset.offset, row != NULL, is_committed);
     if (end == UINT64_MAX) json_put(row, LOG_ID, json_number(offset.stream));
     else put_lag(v->group, row, offset.topic, (uint64_t)offset.offset, end, use->unreadable);
 }
@@ -292,20 +295,31 @@ static uint64_t number_at(const json_t *place, size_t index)
     return (uint64_t)json_integer_value(json_array_get(place, index));
 }
 
+/* One unknown value makes the highest unknown. */
+static void raise_seconds(json_t *group, const char *key, json_t *seconds)
+{
+    const json_t *highest = json_object_get(group, key);
+    if (json_is_null(seconds) || (!json_is_null(highest) && json_number_value(seconds) > json_number_value(highest)))
+        json_object_set(group, key, seconds);
+}
+
 /* A group is as far behind as its slowest partition. It lists no places if it has neither a commit nor an assigned
  * partition. Nor does a leader of an older release. */
 static void put_lag_seconds(json_t *group, const json_t *lags)
 {
     const json_t *places = json_object_get(group, PLACES);
     json_put(group, "lag_seconds", places ? json_real(0) : json_null());
+    json_object_set(group, "committed_lag_seconds", json_object_get(group, "lag_seconds"));
+    json_put(group, "lag_is_upper_bound", json_false());
     for (size_t i = 0; i < json_array_size(places); i++) {
-        const json_t *place = json_array_get(places, i), *highest = json_object_get(group, "lag_seconds");
+        const json_t *place = json_array_get(places, i);
         json_t *row = json_array_get(json_object_get(group, "offsets"), number_at(place, 2));
         if (json_is_integer(json_object_get(row, "lag")) && !json_get_u64(row, "lag")) continue;
         json_t *seconds = log_lags_get(lags, number_at(place, 0), number_at(place, 1));
         if (row) json_object_set(row, "lag_seconds", seconds);
-        if (json_is_null(seconds) || (!json_is_null(highest) && json_number_value(seconds) > json_number_value(highest)))
-            json_object_set(group, "lag_seconds", seconds);
+        raise_seconds(group, "lag_seconds", seconds);
+        if (json_is_true(json_array_get(place, 3))) json_put(group, "lag_is_upper_bound", json_true());
+        else raise_seconds(group, "committed_lag_seconds", seconds);
         json_decref(seconds);
     }
     json_object_del(group, PLACES);

@@ -8,15 +8,19 @@
 #include "node/queue/leader/leader.h"
 #include "node/queue/machine/kafka_transactions.h"
 
-enum kafka_figure { MEMBERS, GENERATION, LAG_SECONDS, TOPIC_LAG, PARTITION_LAG, PARTITION_OFFSET, FIGURES };
+enum kafka_figure { MEMBERS, GENERATION, LAG_SECONDS, COMMITTED_SECONDS, TOPIC_LAG, PARTITION_LAG, PARTITION_OFFSET, FIGURES };
 
 static const struct figure figures[FIGURES] = {
     {"kafka_group_metrics", "kafka_group_members", "gauge", "Members of a consumer group"},
     {"kafka_group_metrics", "kafka_group_generation", "gauge", "A number that rises with every rebalance"},
-    {"kafka_group_metrics", "kafka_group_lag_seconds", "gauge", "The age of the oldest record that the group has yet to commit"},
-    {"kafka_group_metrics", "kafka_group_lag", "gauge", "Records of a topic after the group's committed offsets"},
+    {"kafka_group_metrics", "kafka_group_lag_seconds", "gauge",
+     "The age of the oldest record that the group has yet to commit; an upper bound while a partition has no commit"},
+    {"kafka_group_metrics", "kafka_group_committed_lag_seconds", "gauge",
+     "The group's lag in seconds, only in partitions with a commit"},
+    {"kafka_group_metrics", "kafka_group_lag", "gauge",
+     "Records of a topic after the group's committed offsets; an upper bound while a partition has no commit"},
     {"kafka_partition_metrics", "kafka_group_partition_lag", "gauge",
-     "Records of a partition after the group's committed offset (per object only)"},
+     "Records of a partition after the group's committed offset; an upper bound without one (per object only)"},
     {"kafka_partition_metrics", "kafka_group_partition_offset", "gauge",
      "The group's committed offset in a partition (per object only)"},
 };
@@ -42,7 +46,8 @@ static void put_line(struct exposition *e, enum kafka_figure figure, const json_
 
 static void put_group(struct exposition *e, enum kafka_figure figure, const json_t *group)
 {
-    static const char *const keys[FIGURES] = {"member_count", "generation", "lag_seconds", "topics", "lag", "offset"};
+    static const char *const keys[FIGURES] = {"member_count", "generation", "lag_seconds", "committed_lag_seconds",
+                                              "topics",       "lag",        "offset"};
     json_t *value = json_object_get(group, keys[figure]), *offsets = json_object_get(group, "offsets");
     if (figure < TOPIC_LAG) put_line(e, figure, group, NULL, NULL, value);
     for (void *at = json_object_iter(value); figure == TOPIC_LAG && at; at = json_object_iter_next(value, at))

@@ -13,6 +13,8 @@ const OVERVIEW_GROUPS = 6;
 const TOPIC_GROUPS = 100;
 
 const lag = value => (value === null ? h("span", {className: "warn"}, "unknown") : behind(value));
+/** Marks a lag that includes a partition without a commit, whose consumer may have begun at the end. */
+const atMost = (isBound, shown) => (isBound ? h("span", {title: "A partition without a commit counts from its start."}, "at most ", shown) : shown);
 const topics = group => Object.keys(group.topics).map((name, at) => [at ? ", " : "", topicLink(group.vhost, name)]);
 
 const GROUP_COLUMNS = [
@@ -20,9 +22,9 @@ const GROUP_COLUMNS = [
     {title: "Virtual host", sort: "vhost", cell: g => g.vhost},
     {title: "State", sort: "state", cell: groupState},
     {title: "Members", sort: "member_count", number: true, cell: g => count(g.member_count)},
-    {title: "Lag", sort: "lag", number: true, cell: g => count(g.lag)},
+    {title: "Lag", sort: "lag", number: true, cell: g => atMost(g.lag_is_upper_bound, count(g.lag))},
     {title: "Topics", wide: true, cell: g => h("span", {}, topics(g))},
-    {title: "Time lag", sort: "lag_seconds", number: true, cell: g => seconds(g.lag_seconds)},
+    {title: "Time lag", sort: "lag_seconds", number: true, cell: g => atMost(g.lag_is_upper_bound, seconds(g.lag_seconds))},
 ];
 
 // --- one group ---
@@ -47,9 +49,9 @@ const offsetColumns = vhost => [
     {title: "Partition", sort: "partition", number: true, cell: o => String(o.partition)},
     {title: "Committed offset", number: true, cell: o => count(o.offset)},
     {title: "End offset", number: true, cell: o => count(o.end_offset)},
-    {title: "Lag", sort: "lag", number: true, cell: o => count(o.lag)},
+    {title: "Lag", sort: "lag", number: true, cell: o => atMost(o.offset === null && o.lag, count(o.lag))},
     {title: "Member ID", wide: true, cell: o => o.member_id},
-    {title: "Time lag", sort: "lag_seconds", number: true, cell: o => seconds(o.lag_seconds)},
+    {title: "Time lag", sort: "lag_seconds", number: true, cell: o => atMost(o.offset === null && o.lag, seconds(o.lag_seconds))},
 ];
 
 async function details(vhost, name, context) {
@@ -67,8 +69,8 @@ async function details(vhost, name, context) {
         h(
             "div",
             {className: "cards"},
-            card("Lag", count(group.lag), "records"),
-            card("Time lag", seconds(group.lag_seconds)),
+            card("Lag", atMost(group.lag_is_upper_bound, count(group.lag)), "records"),
+            card("Time lag", atMost(group.lag_is_upper_bound, seconds(group.lag_seconds))),
             card("Members", count(group.member_count)),
         ),
         facts({"Virtual host": vhost, State: groupState(group), Protocol: group.type, Assignor: group.protocol, Generation: group.generation, Node: group.node}),
@@ -96,7 +98,7 @@ async function mostBehind(place, filter, size, lagOf, none) {
         {title: "Group", name: true, cell: g => [groupLink(g), g.vhost !== "/" && h("div", {className: "quiet"}, g.vhost)]},
         {title: "State", cell: groupState},
         {title: "Members", number: true, cell: g => count(g.member_count)},
-        {title: "Lag", number: true, cell: lagOf},
+        {title: "Lag", number: true, cell: g => atMost(g.lag_is_upper_bound, lagOf(g))},
     ];
     return [table(items, columns, undefined, none), total > size && h("p", {}, h("a", {href: "#/kafka"}, `${count(total - size)} more groups`))];
 }
