@@ -338,6 +338,29 @@ def test_kafkajs_while_the_coordinator_moves() -> None:
         assert kafka_kit.committed(first.kafka, "workers", "in") == {0: 7}
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("haproxy", [True, False], ids=["one_address", "own_addresses"])
+def test_kafkajs_in_a_rolling_restart(haproxy: bool) -> None:
+    """Busy producers of kafkajs get no error while each node restarts, and each committed record is stored once"""
+    with kafka_kit.kafka_cluster(3, haproxy) as cluster:
+        kafka_kit.create_topic(cluster.kafka, "in", PARTITIONS)
+        with running("node", SCRIPTS / "kafkajs_busy.js", cluster.kafka) as client:
+            def wait_for_commits() -> None:
+                client.stdin.write(b"report\n")
+                report = kit.wait_for("a commit of each producer", client.stdout.read)
+                assert report == b"committed\n"
+
+            for node in cluster.nodes:
+                wait_for_commits()
+                kit.restart(cluster, node)
+            wait_for_commits()
+            client.stdin.close()
+            counts = json.loads(kit.wait_for("the producers' counts", client.stdout.read))
+        expected = sorted(b"%d:%d" % (producer, number) for producer, count in enumerate(counts) for number in range(count))
+        for partition in range(PARTITIONS):
+            kit.wait_for(f"each record once in partition {partition}", lambda: sorted(values(cluster.kafka, partition)) == expected)
+
+
 @pytest.mark.long
 @pytest.mark.limit(900)
 def test_end_of_the_epochs() -> None:

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "node/protocols/common/connection/conn.h"
+#include "node/protocols/kafka/session/session.h"
 
 /* pika and kafka-python report a publish as failed if they read its confirm together with the close. That confirm may
  * also have been written just before the close began. */
@@ -30,6 +31,12 @@ void graceful_close_begin(struct graceful_close *g, struct net_socket *socket, s
                                  .until_ms = until_ms,
                                  .quiet_end = has_output ? UINT64_MAX : conn_output_end(conn),
                                  .has_requests = unread || conn_owes_replies(conn) || (has_output && has_published(session))};
+    if (!kafka_session_prepare_close(session)) return;
+    /* It is read until the end, because a request that arrived in a pause would fail. An idle client is not awaited. */
+    g->input_end = UINT64_MAX;
+    g->reads_until_ms = (g->has_requests ? now_ms : conn->received_ms) + reading_ms;
+    g->closes_at_ms = now_ms;
+    g->has_requests = true;
 }
 
 /* A close discards the deliveries that have not been written, and the replies behind them. */

@@ -2,7 +2,7 @@
  *
  * The session first takes what the kernel has received, and then the socket is no longer read. When every request that the
  * session has taken is answered, and those replies are written, it is closed as usual, a publisher's a moment later.
- * It is the same for all protocols.
+ * It is the same for all protocols, except that a Kafka session may first be served a while longer (kafka/session/session.h).
  *
  * Thread: the shard's. The struct begins zeroed. The connection that embeds it passes its own socket and session. */
 #ifndef WARREN_NODE_SHARD_GRACEFUL_CLOSE_H

@@ -20,6 +20,7 @@ struct kafka_core {
     bool is_woken;          /* An event has come since that handler was last called. */
     uint64_t busy_since_ms; /* By the work clock, while the handler returns KAFKA_AGAIN; otherwise 0. */
     bool yields;            /* It has done so for too long. */
+    bool closes_at_send, redirects; /* See kafka_session_prepare_close(). */
     struct map_u64 channels;
     struct kafka_arrival arrival;
 

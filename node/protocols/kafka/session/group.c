@@ -7,6 +7,7 @@
 #include "node/protocols/kafka/session/transaction.h"
 
 enum { STEP_BEGIN, STEP_AUTHORIZE, STEP_PREPARE, STEP_WAIT, STEP_BUSY, STEP_FINISH };
+enum { UNLISTED_NODE = 0 }; /* No list of several brokers has this ID. */
 enum { BUSY_RETRY_MS = 5, BUSY_TIMEOUT_MS = 10000 };
 enum { KEY_OF_GROUP, KEY_OF_TRANSACTION };
 enum { REPLIES_BYTES_MAX = 2 * KAFKA_GROUP_BYTES_MAX }; /* after which a request asks for no further group */
@@ -201,6 +202,8 @@ static enum kafka_progress offer_this_connection(struct kafka_session *s, struct
     kafka_brokers_list(s, &brokers);
     const struct kafka_metadata_broker *self = &brokers.items[0];
     struct kafka_coordinator found = {.node_id = self->node_id, .host = self->host, .port = self->port};
+    /* At an ID that it does not know, kafkajs reads the partitions' leaders again, and then repeats this request. */
+    if (s->core->redirects) found.node_id = UNLISTED_NODE;
     int16_t error = kafka_transaction_call(s)->error;
     if (error && error != KAFKA_TRANSACTIONAL_ID_NOT_FOUND)
         found = (struct kafka_coordinator){.error = KAFKA_COORDINATOR_NOT_AVAILABLE, .node_id = -1, .port = -1};

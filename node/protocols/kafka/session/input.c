@@ -1,6 +1,7 @@
 /* From the client's frames to the handlers. As in Kafka, a request that cannot be decoded closes the connection. */
 #include <stdio.h>
 
+#include "node/protocols/kafka/session/brokers.h"
 #include "node/protocols/kafka/session/core.h"
 
 enum { REASON_SIZE = 128 };
@@ -123,6 +124,23 @@ static bool may_begin(struct kafka_session *s, int16_t key)
            core->request_bytes < KAFKA_PENDING_BYTES_MAX;
 }
 
+bool kafka_session_prepare_close(struct session *session)
+{
+    if (conn_protocol_of(conn_of(session))->step != kafka_step) return false;
+    struct kafka_session *s = kafka_of(session);
+    if (!kafka_is_open(s) || !s->states[KAFKA_FAMILY_TRANSACTIONS] || s->core->software_name.size) return false;
+    struct kafka_brokers brokers;
+    kafka_brokers_list(s, &brokers);
+    s->core->closes_at_send = brokers.count == 1;
+    s->core->redirects = brokers.count > 1;
+    return true;
+}
+
+static enum conn_step close_after_responses(struct kafka_session *s)
+{
+    return s->core->request_count || conn_output_size(&s->conn) ? CONN_WAITS : drop(s, "planned close");
+}
+
 static bool needs_login(int16_t key)
 {
     return key != KAFKA_API_API_VERSIONS && key != KAFKA_API_SASL_HANDSHAKE && key != KAFKA_API_SASL_AUTHENTICATE;
@@ -156,6 +174,8 @@ static enum conn_step take_frame(struct kafka_session *s, struct fifo *input)
     if (!needs_login(key) && frame.size > KAFKA_LOGIN_REQUEST_MAX) return drop(s, "the login request is too large");
     conn_expect(&s->conn, result == KAFKA_FRAME_INCOMPLETE ? frame.size : 0);
     if (result == KAFKA_FRAME_INCOMPLETE) return CONN_NEEDS_INPUT;
+    if (s->core->closes_at_send && (key == KAFKA_API_ADD_PARTITIONS_TO_TXN || key == KAFKA_API_PRODUCE))
+        return close_after_responses(s);
     return may_begin(s, key) ? begin_request(s, key, frame, input) : CONN_WAITS;
 }
 

@@ -41,4 +41,10 @@ struct kafka_arrival {
 /* Call it before the first input. Copies `arrival`. */
 void kafka_session_set_arrival(struct session *session, const struct kafka_arrival *arrival);
 
+/* Prepares a planned close. If the connection ends during a transaction, kafkajs repeats only the requests of a send().
+ * A session that may be such a producer's returns true, and should be served a while longer. If the client knows one broker,
+ * the session ends itself at the next send(). With several, kafkajs can skip a partition when it repeats a send(), so it is
+ * made to turn to the other brokers instead. Returns false for any other session, which may be of any protocol. */
+bool kafka_session_prepare_close(struct session *session);
+
 #endif
