@@ -1,6 +1,7 @@
 #include "node/runtime/shard/graceful_close.h"
 
 #include "base/mem.h"
+#include "base/u64.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/kafka/session/session.h"
 
@@ -36,7 +37,12 @@ void graceful_close_begin(struct graceful_close *g, struct net_socket *socket, s
     g->input_end = UINT64_MAX;
     g->reads_until_ms = (g->has_requests ? now_ms : conn->received_ms) + reading_ms;
     g->closes_at_ms = now_ms;
-    g->has_requests = true;
+    g->has_requests = g->awaits_silence = true;
+}
+
+static bool is_in_dialogue(const struct conn *conn, uint64_t now_ms)
+{
+    return conn_owes_replies(conn) || now_ms < u64_max(conn->received_ms, conn->sent_ms) + CONFIRMS_LEAD_MS;
 }
 
 /* A close discards the deliveries that have not been written, and the replies behind them. */
@@ -56,7 +62,9 @@ enum graceful_close_result graceful_close_continue(struct graceful_close *g, str
 {
     const struct conn *conn = conn_of(session);
     CHECK(g->reason);
-    g->pauses_input |= net_socket_bytes_in(socket) >= g->input_end || conn->blocked || now_ms >= g->reads_until_ms;
+    bool reads_on = now_ms < g->reads_until_ms ||
+                    (g->awaits_silence && is_in_dialogue(conn, now_ms) && now_ms + CONFIRMS_LEAD_MS < g->until_ms);
+    g->pauses_input |= net_socket_bytes_in(socket) >= g->input_end || conn->blocked || !reads_on;
     if (conn->phase == CONN_RUNNING) session_turn_end(session, now_ms); /* It may hold back confirms. */
     bool is_done = conn->phase != CONN_RUNNING || !g->has_requests || has_replied(g, session);
     if (!is_done && now_ms < g->until_ms) return GRACEFUL_CLOSE_WAITS;

@@ -21,6 +21,7 @@ struct graceful_close {
     bool pauses_input;      /* The connection must not read its socket. */
     uint64_t quiet_end;     /* The output has this end as long as the client gets nothing; UINT64_MAX: it has had output. */
     bool has_requests;      /* The client had requests under way, or may have had. */
+    bool awaits_silence;    /* The reading goes on beyond `reads_until_ms` while the client is in a dialogue. */
     bool lacks_access;      /* The protocol has its own error for that. */
     bool has_confirms;      /* It is a publisher that has been sent replies, so it must get the time to read them. */
 };

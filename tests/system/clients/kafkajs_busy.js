@@ -1,4 +1,4 @@
-// Producers for test_kafka_transactions.py that commit without a pause: `kafkajs_busy.js ADDRESSES`.
+// Producers for test_kafka_transactions.py that commit without a pause: `kafkajs_busy.js ADDRESSES PARTITIONS`.
 // For each line of input, it prints "committed" once each producer has committed again. At the end of the input, it prints
 // their numbers of commits. At the first error, it prints that and exits.
 /* global require, process */
@@ -7,6 +7,7 @@ const {Kafka, logLevel} = require("kafkajs");
 
 const PRODUCERS = 6;
 const kafka = new Kafka({brokers: process.argv[2].split(","), connectionTimeout: 30000, logLevel: logLevel.NOTHING});
+const partitions = [...Array(Number(process.argv[3])).keys()];
 const counts = Array(PRODUCERS).fill(0);
 let reportAfter = null;
 let isRunning = true;
@@ -16,7 +17,7 @@ async function run(id) {
     await producer.connect();
     while (isRunning) {
         const transaction = await producer.transaction();
-        await transaction.send({topic: "in", messages: [0, 1, 2].map(partition => ({value: `${id}:${counts[id]}`, partition}))});
+        await transaction.send({topic: "in", messages: partitions.map(partition => ({value: `${id}:${counts[id]}`, partition}))});
         const topics = [{topic: "in", partitions: [{partition: 0, offset: String(counts[id])}]}];
         if (id % 2) await transaction.sendOffsets({consumerGroupId: `workers${id}`, topics});
         await transaction.commit();
