@@ -50,8 +50,8 @@ void recurring_link(struct queue_machine *m, struct schedule *s, struct pending_
 
 void recurring_unlink(struct queue_machine *m, struct pending_message *d)
 {
+    if (!d->recurring || !d->recurring->schedule) return; /* A half message can outlast the forwarding state. */
     struct recurring_state *state = &m->forwarding->delayed.recurring;
-    if (!d->recurring || !d->recurring->schedule) return;
     CHECK(state->heap[d->recurring->heap_index] == d);
     d->recurring->schedule->recurring--;
     d->recurring->schedule = NULL;

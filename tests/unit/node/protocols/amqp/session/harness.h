@@ -215,7 +215,7 @@ static inline unsigned fake_confirm_settlements(void *self, struct backend_chann
 static inline void fake_settle(void *self, struct backend_channel *c, uint32_t group, uint64_t first, uint64_t last,
                                uint8_t outcome, uint32_t spare)
 {
-    static const char *const names[] = {"ack", "reject", "requeue", "fail", "unseen"};
+    static const char *const names[] = {"ack", "reject", "requeue", "fail", "unseen", "release"};
     (void)c;
     ((struct harness *)self)->spare = spare;
     harness_log(self, "settle group=%u %llu..%llu %s", group, (unsigned long long)first, (unsigned long long)last,
