@@ -9,6 +9,9 @@
 #include "node/queue/port/reach.h"
 #include "node/queue/port/unacked_budget.h"
 #include "node/system/logger/logger.h"
+#include "replication/group/generation.h"
+#include "router/members.h"
+#include "router/recreation.h"
 #include "router/replicas.h"
 
 enum {
@@ -177,9 +180,11 @@ static bool has_memory_to_send(struct effort *e, uint64_t queue)
 
 static void post_queue(struct effort *e, const struct handover_status *status, struct slice state)
 {
+    bool names_successor = topology_level(e->host->broker->params.topology) >= LEVEL_OF_VERSION_1_3;
+    uint64_t successor = names_successor ? generation_of_term(e->host->term) + 1 : 0;
     struct chunk_writer w = {0};
     chunk_writer_begin(&w, 0, 0, 0);
-    command_handover_encode(&w, &(struct command_handover){HANDOVER_OP_ARRIVE, status->queue, e->serial, .data = state});
+    command_handover_encode(&w, &(struct command_handover){HANDOVER_OP_ARRIVE, status->queue, e->serial, successor, state});
     struct blob *chunk = chunk_writer_finish(&w, 0);
     broker_post_chunk(e->host->broker, status->target, port_id_of_group(e->host->id), chunk);
     blob_unref(chunk);
@@ -233,6 +238,13 @@ static void warn_if_stalled(struct effort *e, const struct queue_record *queue, 
     e->warning_ms = b->now_ms + STALLED_MS;
 }
 
+/* Only the source can tell a channel that its consumers and deliveries have moved. Once that group is lost, none will follow. */
+static bool has_lost_source(const struct host *h, const struct queue_record *queue, const struct handover_status *status)
+{
+    return status->successor && queue && queue->handover.finished_serial == status->serial &&
+           recreation_of(h->broker->params.topology, queue->handover.former_group).generation >= status->successor;
+}
+
 /* A frozen queue never serves again, because the target may have it. If the topology has refused the move at the last
  * moment, or has lost it in a forced recovery, it has to follow. */
 static void follow_record(struct host *h, const struct handover_status *status)
@@ -242,7 +254,8 @@ static void follow_record(struct host *h, const struct handover_status *status)
     bool is_current = queue && queue->handover.serial == status->serial &&
                       queue->handover.target == (status->target ? status->target : h->id);
     bool is_frozen = status->target && status->has_queue;
-    bool is_old = group_machine_ms_at(h->group, h->broker->now_ms) >= status->at_ms + RECORD_KEPT_MS;
+    bool is_old = group_machine_ms_at(h->group, h->broker->now_ms) >= status->at_ms + RECORD_KEPT_MS ||
+                  has_lost_source(h, queue, status);
     if (status->target >= h->broker->params.group_count || (!is_frozen && !is_old && (is_finished || !queue))) return;
     struct effort *e = effort_of(h, status->queue, status->serial);
     if (is_frozen && queue && !is_finished) warn_if_stalled(e, queue, status->target);

@@ -23,7 +23,8 @@ struct queue_machine;
 enum handover_op {
     /* From the system. Each is safe to repeat. */
     HANDOVER_OP_DEPART = 1, /* Freezes the queue, unless there is an obstacle. `value` is the target group. */
-    HANDOVER_OP_ARRIVE,     /* Creates the queue from `data`, which queue_machine_encode_departure() has written. */
+    /* Creates the queue from `data`, which queue_machine_encode_departure() has written. `value` is the record's `successor`. */
+    HANDOVER_OP_ARRIVE,
     HANDOVER_OP_RELEASE,    /* Drops the frozen queue. */
     HANDOVER_OP_FORGET,     /* Drops the record of the handover. Consumers that have not followed are cancelled. */
     HANDOVER_OP_UNBLOCK,    /* The port `value` has redirected its commands, so its chunks may be applied again. */
@@ -79,6 +80,7 @@ struct handover_status {
     uint32_t target; /* 0: The queue has arrived in this group. */
     bool has_queue;
     uint64_t at_ms; /* the elapsed time of the departure or arrival */
+    uint64_t successor; /* of an arrival: the generation that the source gets if it is recreated; 0 below level 16 */
 };
 
 /* These return false if the group has no such record. Positions count from 0, and are valid until the next entry. */

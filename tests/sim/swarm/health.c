@@ -273,6 +273,11 @@ static void print_machine(const struct sim_node *n, struct queue_machine *machin
                 (int)name.size, (const char *)name.data, q.id, q.ready, q.unacked, q.delayed, q.dead_letters_pending,
                 q.consumers);
         print_removals(&q.ledger, out);
+        struct consumer_stat c;
+        for (uint64_t at = 0; queue_machine_next_consumer(machine, q.id, &at, &c);)
+            if (c.unacked)
+                fprintf(out, "        consumer '%.*s' of port %" PRIx64 " holds %u\n", (int)c.tag.size, (const char *)c.tag.data, c.port,
+                        c.unacked);
     }
 }
 

@@ -128,7 +128,7 @@ static void arrive(struct queue_machine *m, const struct command_handover *c, st
     if (earlier && earlier->target) release(m, earlier, effects); /* The queue returns. */
     if (queue_find(m, c->queue) || !arrival_create_queue(m, c, chunk, effects)) return;
     if (earlier) remove_record(m, earlier, effects);
-    add_record(m, (struct handover){c->queue, c->serial, 0, m->now_ms});
+    add_record(m, (struct handover){c->queue, c->serial, 0, m->now_ms, c->value});
     wake_leader(effects);
 }
 
@@ -211,7 +211,7 @@ bool queue_machine_handover_at(const struct queue_machine *m, size_t position, s
 {
     if (position >= m->queueing->handover_count) return false;
     const struct handover *h = &m->queueing->handovers[position];
-    *status = (struct handover_status){h->queue, h->serial, h->target, map_u64_get(&m->queues, h->queue) != NULL, h->at_ms};
+    *status = (struct handover_status){h->queue, h->serial, h->target, map_u64_get(&m->queues, h->queue) != NULL, h->at_ms, h->successor};
     return true;
 }
 
@@ -227,6 +227,21 @@ bool handovers_exist(const struct queue_machine *m)
     return m->queueing->handover_count;
 }
 
+static void put_details(struct buf *b, const struct handover *h)
+{
+    struct buf successor = {0};
+    if (h->successor) buf_put_varint(&successor, h->successor);
+    buf_put_counted(b, buf_slice(h->target ? &h->clients : &successor));
+    buf_close(&successor);
+}
+
+static void restore_details(struct handover *h, struct slice details)
+{
+    struct reader r = reader_of(details);
+    if (h->target) buf_set(&h->clients, details);
+    else if (details.size) h->successor = reader_varint(&r);
+}
+
 void handovers_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
 {
     enum { COST_RECORD = 200 }; /* ns */
@@ -236,7 +251,7 @@ void handovers_encode(const struct queue_machine *m, struct buf *b, struct fiber
         uint64_t *ids = list_blocked(h);
         put_notice(b, h, 0);
         buf_put_varint(b, h->at_ms);
-        buf_put_counted(b, buf_slice(&h->clients));
+        put_details(b, h);
         buf_put_varint(b, h->blocked.count);
         for (size_t at = 0; at < h->blocked.count; at++) {
             buf_put_le64(b, ids[at]);
@@ -271,7 +286,7 @@ void handovers_restore(struct queue_machine *m, struct reader *r)
         }
         struct handover *h = add_record(m, (struct handover){head.queue, head.serial, head.target, reader_varint(r)});
         struct queue *q = h->target ? queue_find(m, h->queue) : NULL;
-        buf_set(&h->clients, reader_counted(r));
+        restore_details(h, reader_counted(r));
         for (uint64_t ports = reader_varint(r); ports && !r->failed; ports--) restore_blocked(h, r);
         if (q) q->is_frozen = true;
         if (q && (q->consumer_count || q->unacked || !q->suspended)) reader_fail(r);

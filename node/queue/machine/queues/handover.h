@@ -19,6 +19,7 @@ struct handover {
     uint64_t queue, serial;
     uint32_t target; /* 0: an arrival */
     uint64_t at_ms;
+    uint64_t successor;     /* of an arrival: as in struct handover_status */
     struct buf clients;     /* of a frozen queue: its consumers and deliveries, as the target will get them */
     struct map_u64 blocked; /* by ID: struct blocked_port */
 };
