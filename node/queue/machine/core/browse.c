@@ -2,7 +2,6 @@
 #include <stdlib.h>
 
 #include "node/queue/machine/forwarding/forwarding.h"
-#include "node/queue/machine/forwarding/recurring.h"
 
 /* A forwarded message that waits for a route has a serial number instead of its own. */
 #define AWAITS_ROUTE (UINT64_C(1) << 63)

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 
 #include "node/queue/machine/forwarding/forwarding.h"
-#include "node/queue/machine/forwarding/recurring.h"
 #include "node/queue/machine/walk.h"
 
 static void collect(void *all, const struct visited_message *message)

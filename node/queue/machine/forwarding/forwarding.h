@@ -10,6 +10,7 @@
 
 #include "node/queue/machine/core/core.h"
 #include "node/queue/machine/pending_kind.h"
+#include "node/queue/machine/recurring.h"
 #include "node/queue/machine/usage.h"
 
 /* What only one kind of pending message has. */
@@ -21,6 +22,17 @@ union pending_details {
     uint64_t retained_copy; /* PENDING_MQTT_COPY: mqtt_copy_value() */
     uint64_t occurrence_ms; /* PENDING_DELAYED, unless it is scheduled: the time of a recurring message's occurrence, or 0 */
     uint64_t encoded;       /* any of them, in manifests and effects */
+};
+
+struct schedule;
+
+/* The part of a pending message that makes it recur. It is freed with the message. */
+struct recurring {
+    uint64_t time_ms, published;
+    struct schedule *schedule; /* NULL while the message is in none */
+    size_t heap_index;
+    struct slice rule; /* encoded, and valid */
+    uint8_t bytes[];
 };
 
 struct pending_message {
@@ -54,6 +66,16 @@ struct pending_message {
     struct list link;        /* while it is unrouted or routed */
     const struct spill_class *spilled; /* NULL unless it only describes a message of a spilled run */
 };
+
+/* Returns the wall time at which a scheduled message, or its next occurrence, is due. It is 0 if no occurrence is left. */
+static inline uint64_t pending_due_wall_ms(const struct queue_machine *m, const struct pending_message *d)
+{
+    if (!d->recurring) return machine_clock_wall_ms(&m->clock, d->due_ms);
+    return d->recurring->time_ms == RECURRENCE_NEVER ? 0 : d->recurring->time_ms;
+}
+
+/* Returns whether the exchange in `marks` can take the command's message, after `earlier` ones of the same transaction. */
+bool recurring_has_space(struct queue_machine *m, const struct enqueue_marks *marks, uint64_t earlier);
 
 /* Returns whether the message can be scheduled for another attempt, and can have fixed targets. */
 static inline bool pending_may_retry(const struct pending_message *d)

@@ -4,18 +4,6 @@
 
 #include "base/map.h"
 #include "node/queue/machine/forwarding/forwarding.h"
-#include "node/queue/machine/recurring.h"
-
-struct schedule;
-
-/* The part of a pending message that makes it recur. It is freed with the message. */
-struct recurring {
-    uint64_t time_ms, published;
-    struct schedule *schedule; /* NULL while the message is in none */
-    size_t heap_index;
-    struct slice rule; /* encoded, and valid */
-    uint8_t bytes[];
-};
 
 struct recurring_state {
     struct pending_message **heap; /* by the time of the next occurrence */
@@ -24,13 +12,6 @@ struct recurring_state {
     uint64_t changes;
 };
 
-/* Returns the wall time at which a scheduled message, or its next occurrence, is due. It is 0 if no occurrence is left. */
-static inline uint64_t pending_due_wall_ms(const struct queue_machine *m, const struct pending_message *d)
-{
-    if (!d->recurring) return machine_clock_wall_ms(&m->clock, d->due_ms);
-    return d->recurring->time_ms == RECURRENCE_NEVER ? 0 : d->recurring->time_ms;
-}
-
 /* Makes a delayed message recur that is in no schedule yet. Copies `rule`. Returns false if that is invalid. */
 bool recurring_attach(struct pending_message *d, struct slice rule);
 /* These are called when any delayed message enters a schedule, and leaves it. */
@@ -38,8 +19,6 @@ void recurring_link(struct queue_machine *m, struct schedule *s, struct pending_
 void recurring_unlink(struct queue_machine *m, struct pending_message *d);
 /* Returns NULL unless the message with this serial number recurs. */
 struct pending_message *recurring_find(const struct queue_machine *m, uint64_t serial);
-/* Returns whether the exchange in `marks` can take the command's message, after `earlier` ones of the same transaction. */
-bool recurring_has_space(struct queue_machine *m, const struct enqueue_marks *marks, uint64_t earlier);
 /* Returns whether the default exchange has a recurring message for the queue, with an occurrence left. */
 bool recurring_awaits_queue(const struct queue_machine *m, struct slice vhost, struct slice queue);
 /* Schedules an additional occurrence for now. */

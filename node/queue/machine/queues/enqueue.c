@@ -2,7 +2,7 @@
 #include "base/u64.h"
 #include "node/queue/machine/core/largest.h"
 #include "node/queue/machine/forward_command.h"
-#include "node/queue/machine/forwarding/recurring.h"
+#include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/port_id.h"

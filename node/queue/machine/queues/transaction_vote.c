@@ -1,7 +1,7 @@
 /* Decides whether a Raft group can commit its share of a transaction. */
 #include "base/hash.h"
 #include "base/u64.h"
-#include "node/queue/machine/forwarding/recurring.h"
+#include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/queues/annotation_limit.h"
 #include "node/queue/machine/queues/transaction.h"
