@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "node/protocols/common/connection/conn.h"
 #include "node/formats/amqp/frame.h"
 #include "node/formats/amqp/method.h"
 #include "node/formats/message/table.h"
@@ -41,6 +42,7 @@ struct course_client {
     uint16_t shard; /* of the node */
     enum stage stage;
     uint64_t retry_ms, progress_ms;
+    uint64_t taken_back_ms; /* See ledger_released(). */
     struct broker_connection *connection;
     struct backend backend;
     struct session *session;
@@ -95,7 +97,8 @@ static void say(struct course_client *c, uint16_t channel, const struct amqp_met
 
 static void release_everything(struct course_client *c)
 {
-    for (unsigned i = 0; i < c->held_count; i++) ledger_released(c->w->ledger, c->held[i].id, c->queue, RELEASE_LOST);
+    for (unsigned i = 0; i < c->held_count; i++) ledger_released(c->w->ledger, c->held[i].id, c->queue, RELEASE_LOST, c->taken_back_ms);
+    c->taken_back_ms = 0;
     c->held_count = c->acked_count = c->proving = 0;
     c->probing = false;
     for (unsigned i = 0; i < WINDOW_MAX; i++)
@@ -290,11 +293,12 @@ static void settle(struct course_client *c, struct held h)
     else m.basic_nack = (struct amqp_basic_nack){.delivery_tag = h.tag, .requeue = requeues};
     if (!requeues && c->acked_count < 256) c->acked[c->acked_count++] = h.id;
     say(c, 1, &m);
-    ledger_released(c->w->ledger, h.id, c->queue, how);
+    ledger_released(c->w->ledger, h.id, c->queue, how, c->taken_back_ms);
 }
 
 static void settle_some(struct course_client *c)
 {
+    if (!c->taken_back_ms && conn_of(c->session)->partings) c->taken_back_ms = c->w->now_ms;
     if (c->w->options.full_disks && !filling_has_alarm(c->w) && !c->finishing) return;
     for (unsigned i = 0; i < c->held_count;) {
         struct held h = c->held[i];

@@ -1,6 +1,7 @@
 /* What was promised to clients, and what came. Speaks up at the first broken promise. */
 #include <stdio.h>
 
+#include "base/u64.h"
 #include "tests/sim/exceptions.h"
 #include "tests/sim/sim.h"
 
@@ -227,12 +228,12 @@ void ledger_delivered(struct ledger *l, uint64_t id, unsigned queue, uint64_t ch
     world_say(l->w, "message %llu delivered%s", name, redelivered ? " again" : "");
 }
 
-void ledger_released(struct ledger *l, uint64_t id, unsigned queue, enum release how)
+void ledger_released(struct ledger *l, uint64_t id, unsigned queue, enum release how, uint64_t taken_back_ms)
 {
     struct message *m = message(l, id);
     struct place *p = m ? place_of(l, m, queue) : NULL;
     if (!p) return; /* Its delivery has already failed the run. */
-    uint64_t held_ms = l->w->now_ms - p->since_ms;
+    uint64_t held_ms = u64_minus(taken_back_ms ? taken_back_ms : l->w->now_ms, p->since_ms);
     if (kind_of(l, queue) == KIND_TIMEOUT && l->w->options.calm && held_ms > KIND_TIMEOUT_MS + KIND_SLACK_MS)
         world_fail(l->w, "message %llu could be held for %llu ms", (unsigned long long)id, (unsigned long long)held_ms);
     static const char *const words[] = {"lost with its channel", "acked", "requeued", "rejected"};

@@ -374,7 +374,8 @@ void ledger_nacked(struct ledger *l, uint64_t id);
 /* A message came to a consumer. `channel`: a number for the consumer's channel, never used again. */
 void ledger_delivered(struct ledger *l, uint64_t id, unsigned queue, uint64_t channel, bool redelivered);
 enum release { RELEASE_LOST /* the channel broke */, RELEASE_ACKED, RELEASE_REQUEUED, RELEASE_REJECTED };
-void ledger_released(struct ledger *l, uint64_t id, unsigned queue, enum release how);
+/* `taken_back_ms` is when the broker began to close the channel, or 0. The client hears of that only one commit later. */
+void ledger_released(struct ledger *l, uint64_t id, unsigned queue, enum release how, uint64_t taken_back_ms);
 /* The broker answered something that was asked after the ack or the rejection. */
 void ledger_settled(struct ledger *l, uint64_t id, unsigned queue);
 bool ledger_complete(struct ledger *l, char *why, size_t size); /* every confirmed message came */
