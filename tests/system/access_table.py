@@ -105,7 +105,7 @@ ONE, GROUP, PRODUCER = "00000001", short("team.group"), short("team.transaction"
 PARTITION = ONE + short("team.stream") + ONE + "00000000"
 # The requests that other rows send, and those that concern only the client's own connection.
 KAFKA_OTHERS = """Produce Fetch OffsetCommit CreateTopics DeleteTopics AlterConfigs
-    ApiVersions SaslHandshake SaslAuthenticate ConsumerGroupHeartbeat ShareGroupHeartbeat""".split()
+    ApiVersions SaslHandshake SaslAuthenticate ShareGroupHeartbeat""".split()
 # Kafka's other requests, with their key, version and body. Each asks for everything, or concerns the team's objects.
 KAFKA_REQUESTS = {
     "Metadata": (3, 1, "ffffffff"),
@@ -122,6 +122,8 @@ KAFKA_REQUESTS = {
     "DescribeProducers": (61, 0, "00 02" + compact("team.stream") + "02 00000000 00 00"),
     "DescribeTransactions": (65, 0, "00 02" + compact("team.transaction") + "00"),
     "ListTransactions": (66, 0, "00 01 01 00"),
+    "ConsumerGroupDescribe": (69, 0, "00 02" + compact("team.group") + "00 00"),
+    "ConsumerGroupHeartbeat": (68, 0, "00" + compact("team.group") + compact("none") + ONE + "00 00 ffffffff 00 00 00 00"),
     "FindCoordinator": (10, 0, GROUP),
     "JoinGroup": (11, 0, GROUP + "00002710" + short("none") + short("consumer") + ONE + short("range") + "00000000"),
     "Heartbeat": (12, 0, GROUP + ONE + short("none")),

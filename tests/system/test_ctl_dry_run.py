@@ -26,6 +26,7 @@ set_permissions -p shop app a b c; set_permissions_globally app d e f; clear_per
 clear_topic_permissions app; set_policy p ^q {"max-length":1,"ha-mode":"all"}; remove_classic_queue_mirroring_from_policies
 clear_policy p; set_operator_policy p ^q {"max-length":1}; clear_operator_policy p; set_parameter federation-upstream u {"uri":"amqp://"}
 clear_parameter federation-upstream u; set_parameter shovel s ~; delete_shovel s; set_global_parameter g 1; clear_global_parameter g
+set_schedule t {"routing-key":"a","cron":"@yearly"}; clear_schedule t
 set_cluster_name other; set_queue_arguments full {"x-max-length":9}
 purge_queue full; delete_queue full; delete_vhost shop; delete_user app"""
 REFUSED = """set_policy p ( {"max-length":1}; set_policy -p none p ^q {"max-length":1}; set_policy p ^q {"max-lenght":1}
