@@ -195,6 +195,16 @@ def test_removal_by_a_consumer():
         assert not listed(api)
 
 
+def test_equal_message_ids():
+    """A recurring message does not replace another one with the same ID, unless JMS has made that ID unique"""
+    with stomp_kit.stomp_cluster() as cluster:
+        api, client = set_up(cluster.nodes[0]), stomp_kit.logged_in(cluster.nodes[0])
+        for message_id in "1", "1", "ID:sent-twice", "ID:sent-twice":
+            client.call("SEND", {"destination": "/amq/queue/ticks", "amqp-message-id": message_id, "AMQ_SCHEDULED_CRON": "0 0 1 1 *"})
+        found = api.post("/messages/%2F/search", {"recurring": True}).json["messages"]
+        assert sorted(message["properties"]["message_id"] for message in found) == ["1", "1", "ID:sent-twice"]
+
+
 def test_standby():
     """A standby publishes nothing until a switchover, and then continues with the next occurrence"""
     with standby_kit.two_sites() as (a, b):

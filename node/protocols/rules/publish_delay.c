@@ -2,6 +2,7 @@
  * of a delayed exchange is. */
 #include <stdio.h>
 
+#include "base/split.h"
 #include "base/u64.h"
 #include "node/formats/message/delay.h"
 #include "node/protocols/rules/publish_internal.h"
@@ -127,14 +128,16 @@ enum rule_result publish_act_on_delayed(struct publisher *publisher, enum schedu
     return publish_delay(publisher, plan->message.publish.content.exchange, true, 0, plan, refusal);
 }
 
-/* ActiveMQ names a job after its message. Without a usable ID it gets a random key, which its occurrences tell to consumers. */
+/* ActiveMQ names a job after its JMS message ID, which is unique. An application's own ID may repeat, and the message would then
+ * replace another one. So it gets a random key, which its occurrences tell to consumers. */
 static void name_job(const struct principal *p, struct slice message_id, struct publish_plan *plan)
 {
     struct amqp_marks *marks = &plan->marks;
     uint64_t random;
     marks->schedule_action = SCHEDULE_REPLACE;
     marks->schedule_serial = 0;
-    if (publish_read_key(&(struct amqp_value){.type = 'S', .bytes = message_id}, &marks->schedule_key)) return;
+    if (split_begins(message_id, "ID:") && publish_read_key(&(struct amqp_value){.type = 'S', .bytes = message_id}, &marks->schedule_key))
+        return;
     p->backend->random_bytes(p->backend->self, &random, sizeof random);
     struct amqp_value key = {.type = 'l', .integer = (int64_t)(random >> 1)};
     CHECK(publish_read_key(&key, &marks->schedule_key));
