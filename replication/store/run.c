@@ -144,7 +144,6 @@ static void add(struct run *r, const struct run_line *line)
     r->next += line->messages;
     r->store->disk += size;
     r->store->live_run_bytes += size;
-    runs->has_readable = true; /* See run_unwritten.h. */
     if (list_empty(&r->dirty_link)) list_append(&runs->dirty, &r->dirty_link);
 }
 

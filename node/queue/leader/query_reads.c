@@ -117,7 +117,6 @@ static void add_status(struct query *q)
 /* --- Reading --- */
 
 static void on_range(void *arg, struct part range, const struct err *err);
-static void take_range(struct query *q, struct item_read *r, struct part range, const struct err *err);
 
 static bool has_room(const struct query *q)
 {
@@ -125,8 +124,8 @@ static bool has_room(const struct query *q)
     return !q->reply->effects.count || (q->bytes < q->head.bytes && q->base.host->broker->now_ms < q->reads_until_ms);
 }
 
-/* Starts to read the item's next range, or adds a result that needs no disk. An item whose batch is not written
- * yet gets no result if much else is unwritten. */
+/* Starts to read the item's next range, or adds a result that needs no disk. An item whose batch is applied but not
+ * written yet gets no result. */
 static void read_item(struct query *q, struct stream_query_item item, unsigned ranges)
 {
     struct queue_machine *m = q->base.host->queues;
@@ -143,20 +142,10 @@ static void read_item(struct query *q, struct stream_query_item item, unsigned r
         if (want.offset >= visibility.stable) run = NULL;
         result.reached = run ? run_visible_end(run, &visibility) : end_of(q, &result);
     }
-    if (!run) {
-        stream_mail_add_result(q->reply, &result);
-        return;
-    }
-    struct item_read read = {.query = q, .item = item, .result = result, .ranges = ranges + 1};
-    if (run_written(run) <= want.offset) {
-        if (q->head.kind != STREAM_QUERY_READ) return;
-        struct part range = run_read_unwritten_visible(run, &visibility, &want);
-        if (range.blob) take_range(q, &read, range, NULL);
-        blob_unref(range.blob);
-        return;
-    }
+    if (!run) stream_mail_add_result(q->reply, &result);
+    if (!run || run_written(run) <= want.offset) return;
     struct item_read *r = mem_alloc(sizeof *r);
-    *r = read;
+    *r = (struct item_read){.query = q, .item = item, .result = result, .ranges = ranges + 1};
     q->base.running++;
     uint64_t passing_bytes = q->bytes < READ_PASSING_BYTES ? READ_PASSING_BYTES - q->bytes : 0;
     run_fetch_visible(run, &visibility, &want, q->base.is_passing ? passing_bytes : UINT64_MAX, on_range, r);

@@ -4,7 +4,6 @@
 #include "base/u64.h"
 #include "node/formats/kafka/batch.h"
 #include "replication/store/run_small.h"
-#include "replication/store/run_unwritten.h"
 
 struct visible_fetch {
     struct stream_visibility visibility; /* with a reference */
@@ -94,11 +93,6 @@ static struct part hide(const struct stream_visibility *v, struct part range)
     struct part visible = count ? copy_visible(v, &piece, count) : (struct part){0};
     blob_unref(range.blob);
     return visible;
-}
-
-struct part run_read_unwritten_visible(const struct run *run, const struct stream_visibility *v, const struct run_want *want)
-{
-    return hide(v, run_read_unwritten(run, want->offset, want->bytes));
 }
 
 static void on_fetched(void *arg, struct part range, const struct err *err)

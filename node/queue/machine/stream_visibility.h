@@ -42,7 +42,5 @@ uint64_t queue_machine_uncommitted_from(const struct queue_machine *m, uint64_t 
 uint64_t run_visible_end(const struct run *run, const struct stream_visibility *v);
 void run_fetch_visible(struct run *run, const struct stream_visibility *v, const struct run_want *want,
                        uint64_t bytes_max, run_fetch_cb ready, void *arg);
-/* The same for run_read_unwritten(). */
-struct part run_read_unwritten_visible(const struct run *run, const struct stream_visibility *v, const struct run_want *want);
 
 #endif

@@ -1,6 +1,5 @@
 /* Runs of log queues: what was appended is read back, whatever happens to the process, the machine or the disk. */
 #include "replication/store/run.h"
-#include "replication/store/run_unwritten.h"
 #include "replication/store/store_internal.h"
 #include "replication/store/transfer.h"
 #include "tests/unit/replication/store/store_bench.h"
@@ -136,32 +135,6 @@ static void reads_all(struct run_bench *r, uint64_t end)
 }
 
 /* --- reading --- */
-
-static void unwritten_batches_are_read_as_the_files_will_have_them(void **state)
-{
-    struct run_bench *r = *state;
-    const struct run_want wants[] = {{0, 0, 1000}, {2, 0, 1}, {3, 0, 1000}, {6, 0, 1000}};
-    struct part pieces[sizeof wants / sizeof *wants];
-    append(r, 3, 100);
-    append_flagged(r, 1, 100, 0, "extra");
-    runs_turn(r->b->store, 1); /* The following batches are in the other buffer. */
-    append(r, 2, 200);
-    append_flagged(r, 2, 200, 0, "");
-    for (size_t i = 0; i < sizeof wants / sizeof *wants; i++)
-        pieces[i] = run_read_unwritten(r->run, wants[i].offset, wants[i].bytes);
-    assert_null(run_read_unwritten(r->run, r->next, 1000).blob);
-    settle(r->b, 1);
-    settle(r->b, 1);
-    assert_null(run_read_unwritten(r->run, 0, 1000).blob);
-    for (size_t i = 0; i < sizeof wants / sizeof *wants; i++) {
-        assert_int_not_equal(lines_of(r, wants[i].offset, 0, wants[i].bytes), 0);
-        assert_non_null(pieces[i].blob);
-        assert_true(slice_equal(part_slice(pieces[i]), part_slice(r->piece)));
-        blob_unref(pieces[i].blob);
-    }
-    append(r, RUN_UNWRITTEN_READ_MAX / 8, 300);
-    assert_null(run_read_unwritten(r->run, r->next - 1, 1000).blob);
-}
 
 static void what_is_written_can_be_read(void **state)
 {
@@ -1042,7 +1015,6 @@ int main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        T(unwritten_batches_are_read_as_the_files_will_have_them),
         T(what_is_written_can_be_read),
         T(a_transfer_outlives_the_files_of_a_run),
         T(a_flipped_flag_does_not_drop_a_run),

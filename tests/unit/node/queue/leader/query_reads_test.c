@@ -64,16 +64,6 @@ static void append(struct fixture *f, uint64_t stream)
     end(f->bench, 1);
 }
 
-static void append_large_unwritten(struct fixture *f, uint64_t stream)
-{
-    struct buf entry = {0};
-    buf_put_be32(&entry, 2 * READ_PASSING_BYTES);
-    for (unsigned i = 0; i < 2 * READ_PASSING_BYTES; i++) buf_put_u8(&entry, 'x');
-    command_append_encode(begin(f->bench, 1), &(struct command_append){.queue = stream, .entries = buf_slice(&entry)});
-    end(f->bench, 1);
-    buf_close(&entry);
-}
-
 static void use_disk(struct fixture *f)
 {
     runs_turn(f->bench->store, f->bench->now_ms);
@@ -195,24 +185,10 @@ static void a_read_waits_for_the_write_and_takes_many_small_batches(void **state
         append(f, STREAM);
         append(f, OTHER_STREAM);
     }
-    append_large_unwritten(f, STREAM);
-    append_large_unwritten(f, OTHER_STREAM);
     ask(f, STREAM_QUERY_READ, 1, LARGE);
     assert_null(f->sent);
     use_disk(f);
-    assert_int_equal(last_of(f, 4).reached, 102);
-}
-
-static void a_small_batch_reaches_its_reader_before_the_write(void **state)
-{
-    struct fixture *f = *state;
-    ask(f, STREAM_QUERY_WATCH, 1, 0);
-    append(f, STREAM);
-    runs_turn(f->bench->store, f->bench->now_ms);
-    assert_int_equal(last_of(f, 1).next, 2);
-    ask(f, STREAM_QUERY_READ, 1, LARGE);
-    assert_non_null(stream_mail_result(f->sent, 0).range.blob);
-    assert_int_equal(stream_mail_result(f->sent, 0).reached, 2);
+    assert_int_equal(last_of(f, 4).reached, 101);
 }
 
 static void a_read_does_not_skip_what_retention_has_deleted(void **state)
@@ -238,7 +214,12 @@ static uint64_t large_replies_queued(void *self, uint8_t node)
 
 static void append_large(struct fixture *f, uint64_t stream)
 {
-    append_large_unwritten(f, stream);
+    struct buf entry = {0};
+    buf_put_be32(&entry, 2 * READ_PASSING_BYTES);
+    for (unsigned i = 0; i < 2 * READ_PASSING_BYTES; i++) buf_put_u8(&entry, 'x');
+    command_append_encode(begin(f->bench, 1), &(struct command_append){.queue = stream, .entries = buf_slice(&entry)});
+    end(f->bench, 1);
+    buf_close(&entry);
     use_disk(f);
 }
 
@@ -304,7 +285,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_watch_waits_for_a_message_until_it_expires, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_read_returns_one_batch_beyond_its_limit, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_read_waits_for_the_write_and_takes_many_small_batches, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_small_batch_reaches_its_reader_before_the_write, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_read_does_not_skip_what_retention_has_deleted, set_up, tear_down),
         cmocka_unit_test_setup_teardown(only_a_small_query_passes_large_replies, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_small_range_passes_large_ones, set_up, tear_down),
