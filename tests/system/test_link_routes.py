@@ -122,10 +122,19 @@ def test_full_parking_queue(node: Node):
         fill(there, "in", bodies)
         set_shovel(api, "s", **TO_TOPIC)
         kit.wait_for("the bound", lambda: api.get("/queues/%2F/in").get("messages_dlx") == len(bodies) - 10, 60)
-        kit.publish(there, "in", [b"late"])
         bind(here, "#")
-        assert (ready(there, "in"), ready(here, "out")) == (1, 0)
+        late = []
+
+        def is_held():
+            late.append(b"late %d" % len(late))
+            kit.publish(there, "in", late[-1:])
+            return ready(there, "in")
+
+        # Waiting messages count towards the bound a few commits later, when they have been routed and refused.
+        kit.wait_for("the source to stop delivering", is_held)
+        wait_ready(here, "out", len(late) - 1)
+        assert is_held() == 2
         api.delete("/policies/%2F/bound")
         wait_ready(there, "amq.dlq.in", len(bodies))
         Ctl(node.http_port)("unpark_messages")
-        assert sorted(kit.bodies_of(kit.consume(here, "out", len(bodies) + 1))) == sorted([*bodies, b"late"])
+        assert sorted(kit.bodies_of(kit.consume(here, "out", len(bodies + late)))) == sorted(bodies + late)
