@@ -16,11 +16,12 @@ Finder = typing.Callable[[Survey], Names]
 BEFORE, DISCARDING, SESSIONS = "before-the-upgrade", "discarding-on-purpose", "sessions-offsets-and-policies"
 PERMISSIONS, COMMITS, SECURITY = "permissions-and-tags", "kafka-transactions-and-streams", "security-defaults"
 ACTIVEMQ, LINKS, VERSION_1_0 = "programs-from-activemq", "shovels-and-federation", "clusters-with-the-behaviour-of-10"
+MONITORING, SCRIPTS = "alarms-and-monitoring", "scripts-and-tools"
 
 # The steps that leave no trace in the API, by their section of the notes.
 UNCHECKED = {
-    BEFORE: "other keys and plugins that 1.2 ignores (run the warrend --check-config of 1.3 on each server), containers that run as "
-            "root, MemoryHigh, proxies of object stores, definitions files, and scripts that use warrenctl, the HTTP API or alarms",
+    BEFORE: "other keys and plugins that 1.2 ignores (run the warrend --check-config of 1.3 on each server), and containers that run "
+            "as root",
     DISCARDING: "routing keys and headers that match no binding of an exchange that has some, and x-half-checks in future messages",
     SESSIONS: "if-empty, if-unused, x-opt-delivery-* and x-schedule-* headers, and queues that AMQP 1.0 links declare",
     PERMISSIONS: "the tags of users from LDAP, OAuth 2 or an HTTP backend, who sets policies, clear_permissions, and who reads MQTT queues",
@@ -29,6 +30,8 @@ UNCHECKED = {
     SECURITY: "topic permissions for new forwarding, other readers of exports and data files, and spare CPU time for encryption",
     ACTIVEMQ: "requests that are not in a node's last 512 log lines, and the STOMP header expires",
     LINKS: "links on other clusters that connect to this one, and users other than guest that are confined to loopback addresses",
+    MONITORING: "alarms that pause publishers on purpose, MemoryHigh, data that was set aside, and alerts on log events",
+    SCRIPTS: "scripts that use warrenctl, rabbitmqadmin or the HTTP API, definitions files, and proxies of object stores",
 }
 MQTT_EXPIRY_S, TRACKING_MAX, DEFAULT_CHECKS = 86400, 16384, (15, 1000)
 LACKING_KEYS = {"classic": "delivery-limit dead-letter-strategy target-group-size max-in-memory-length max-in-memory-bytes".split(),
@@ -81,13 +84,13 @@ def disabled_protocols(survey: Survey) -> Names:
                 yield f"{name.upper()} on node {node}"
 
 
-@rule(SECURITY, "A node with LDAP will not start without a vhost query, which the API of 1.2 does not show.",
+@rule(BEFORE, "A node with LDAP will not start without a vhost query, which the API of 1.2 does not show.",
       "Set auth_ldap.queries.vhost_access unless it is there. {constant, true} lets every user use all vhosts, as before.")
 def ldap_vhost_queries(survey: Survey) -> Names:
     return (node for node, _ in nodes_with_backend(survey, "ldap"))
 
 
-@rule(SECURITY, "LDAP will require StartTLS from a directory on another machine.",
+@rule(BEFORE, "LDAP will require StartTLS from a directory on another machine.",
       "Set auth_ldap.use_starttls = true on one node and check a login, or set it to false.")
 def ldap_without_tls(survey: Survey) -> Names:
     for node, keys in nodes_with_backend(survey, "ldap"):
@@ -128,7 +131,7 @@ def ignored_requests(survey: Survey, wanted: typing.Literal["quota", "schedule",
                 yield f"'{what}' from user '{user}' in vhost '{vhost}'"
 
 
-@rule(BEFORE, "A transaction above its vhost's whole storage quota will be refused.", "Commit more often, or raise the quota.")
+@rule(COMMITS, "A transaction above its vhost's whole storage quota will be refused.", "Commit more often, or raise the quota.")
 def large_transactions(survey: Survey) -> Names:
     return ignored_requests(survey, "quota")
 
@@ -186,7 +189,8 @@ def default_delivery_limits(survey: Survey) -> Names:
             and setting(queue, "delivery-limit") is None and setting(queue, "dead-letter-exchange") is None)
 
 
-@rule(BEFORE, "Failing JMS messages will move to amq.dlq.NAME.", "To prevent that, set jms-dead-letters to false in the queue's policy.")
+@rule(DISCARDING, "Failing JMS messages will move to amq.dlq.NAME.",
+      "To prevent that, set jms-dead-letters to false in the queue's policy.")
 def jms_queues(survey: Survey) -> Names:
     return (named("queue", queue) for queue in lasting_queues(survey)
             if queue["durable"] and queue["arguments"].get("x-jms") is True and setting(queue, "jms-dead-letters") is None)
@@ -209,7 +213,7 @@ def default_status_checks(survey: Survey) -> Names:
     yield from (named("exchange", half, "exchange") for half in survey.listing("/api/half-messages") if half["checks"] in DEFAULT_CHECKS)
 
 
-@rule(BEFORE, "x-name-prefix will take effect, and a new stream with x-stream-initial-offset will be refused.",
+@rule(SESSIONS, "x-name-prefix will take effect, and a new stream with x-stream-initial-offset will be refused.",
       "Remove the argument from the program that declares the queue.")
 def ignored_arguments(survey: Survey) -> Names:
     return (named("queue", queue) for queue in survey.queues.values()
@@ -267,7 +271,7 @@ def expiring_sessions(survey: Survey) -> Names:
 
 
 @rule(SESSIONS, "Idle Kafka groups will no longer expire after 7 days.",
-      "To keep that, set kafka.offsets_retention_minutes = 10080 on each upgraded node.")
+      "To keep that, set kafka.offsets_retention_minutes = 10080 on each node.")
 def kafka_groups(survey: Survey) -> Names:
     return (named("Kafka group", group) for group in survey.listing("/api/kafka/groups"))
 
@@ -357,7 +361,7 @@ def discarding_shovels(survey: Survey) -> Names:
     yield from (f"static shovel '{link['name']}'" for link in survey.listing("/api/shovels") if link.get("type") == "static")
 
 
-@rule(BEFORE, "A shovel that republishes messages to their own source queue will stop.", "Give it another destination, or delete it.")
+@rule(LINKS, "A shovel that republishes messages to their own source queue will stop.", "Give it another destination, or delete it.")
 def looping_shovels(survey: Survey) -> Names:
     for link in survey.parameters("shovel"):
         value = link["value"]
