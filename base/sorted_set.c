@@ -1,5 +1,6 @@
 #include "base/sorted_set.h"
 
+#include "base/bisect.h"
 #include "base/check.h"
 #include "base/mem.h"
 
@@ -16,18 +17,10 @@ struct sorted_cursor sorted_set_seek(const struct sorted_set *set, struct slice 
 {
     struct sorted_cursor at = {0};
     if (!set->block_count) return at;
-    for (size_t high = set->block_count - 1; at.block < high;) {
-        size_t middle = at.block + (high - at.block) / 2;
-        const struct sorted_block *b = set->blocks[middle];
-        if (slice_compare(*b->keys[b->count - 1], key) < 0) at.block = middle + 1;
-        else high = middle;
-    }
+    at.block = BISECT(i, 0, set->block_count - 1,
+                      slice_compare(*set->blocks[i]->keys[set->blocks[i]->count - 1], key) < 0);
     const struct sorted_block *b = set->blocks[at.block];
-    for (size_t high = b->count; at.index < high;) {
-        size_t middle = at.index + (high - at.index) / 2;
-        if (slice_compare(*b->keys[middle], key) < 0) at.index = middle + 1;
-        else high = middle;
-    }
+    at.index = BISECT(i, 0, b->count, slice_compare(*b->keys[i], key) < 0);
     return at;
 }
 

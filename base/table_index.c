@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/bisect.h"
 #include "base/mem.h"
 
 struct table_place {
@@ -44,12 +45,7 @@ bool table_index_find(struct table_index *x, struct slice key, struct table_valu
     if (!x->places && (x->table.size <= TABLE_INDEX_SMALL || x->asked++ < TABLE_INDEX_PATIENCE))
         return table_find(x->table, key, value);
     if (!x->places) put_in_order(x);
-    size_t low = 0, high = x->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (slice_compare(x->places[middle].key, key) < 0) low = middle + 1;
-        else high = middle;
-    }
+    size_t low = BISECT(i, 0, x->count, slice_compare(x->places[i].key, key) < 0);
     if (low == x->count || !slice_equal(x->places[low].key, key)) return false;
     *value = x->places[low].value;
     return true;

@@ -1,6 +1,7 @@
 /* The bindings of an exchange that chooses one of them: kept in order, and the choice by kind. */
 #include "router/choice.h"
 
+#include "base/bisect.h"
 #include "base/check.h"
 #include "base/hash.h"
 
@@ -66,13 +67,7 @@ static int compare(const struct binding_record *a, const struct binding_record *
 /* The first that is not before `b`: `b` itself if it is there. */
 static size_t place_of(const struct choices *c, const struct binding_record *b)
 {
-    size_t low = 0, high = c->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (compare(c->items[middle].binding, b) < 0) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, c->count, compare(c->items[i].binding, b) < 0);
 }
 
 void choice_insert(struct choices *c, int kind, struct binding_record *b)

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/bisect.h"
 #include "base/check.h"
 #include "router/dead_letter_queue.h"
 #include "router/json.h"
@@ -58,13 +59,7 @@ static int compare_items(const void *left, const void *right)
 /* Returns where `p` is, or belongs. */
 static size_t position_of(const struct policy_array *a, const struct policy *p)
 {
-    size_t low = 0;
-    for (size_t high = a->count; low < high;) {
-        size_t middle = low + ((high - low) / 2);
-        if (compare_rank(a->items[middle], p) < 0) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, a->count, compare_rank(a->items[i], p) < 0);
 }
 
 static void insert_at(struct policy_array *a, size_t at, struct policy *p)

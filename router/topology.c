@@ -1,4 +1,5 @@
 /* The topology's life, lookups and walks. */
+#include "base/bisect.h"
 #include "router/handover.h"
 #include "router/kafka_config.h"
 #include "router/site.h"
@@ -24,13 +25,7 @@ void slice_drop(struct slice s)
 
 static size_t ordered_find(const struct ordered *o, uint64_t serial)
 {
-    size_t low = 0, high = o->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (o->items[middle].serial < serial) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, o->count, o->items[i].serial < serial);
 }
 
 void ordered_add(struct ordered *o, uint64_t serial, void *record)

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <sys/uio.h>
 
+#include "base/bisect.h"
 #include "replication/store/staged.h"
 #include "replication/store/store_internal.h"
 
@@ -43,12 +44,7 @@ bool base_file_place(const struct manifest *m, uint32_t number, uint32_t *place)
         *place = m->segment_count + (number & ~RUN_FILE);
         return (number & ~RUN_FILE) / 2 < m->run_count;
     }
-    uint32_t low = 0, high = m->segment_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (manifest_segment(m, middle).id < number) low = middle + 1;
-        else high = middle;
-    }
+    uint32_t low = (uint32_t)BISECT(i, 0, m->segment_count, manifest_segment(m, (uint32_t)i).id < number);
     *place = low;
     return low < m->segment_count && manifest_segment(m, low).id == number;
 }

@@ -1,4 +1,5 @@
 /* Reading a run: the line that is asked for, and its neighbours, proven by their sums. */
+#include "base/bisect.h"
 #include "replication/store/run_small.h"
 #include "replication/store/store_internal.h"
 
@@ -55,13 +56,7 @@ static bool is_before(const struct run_line *line, const struct run_want *want)
 /* The first line from `low` on and before `high` that is wanted; `high`: none. Neither offsets nor times ever fall. */
 static uint32_t find_among(const struct run_reading *r, const struct run_line *lines, uint32_t low, uint32_t high)
 {
-    uint32_t first = low;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (is_before(&lines[middle - first], &r->want)) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return (uint32_t)BISECT(i, low, high, is_before(&lines[i - low], &r->want));
 }
 
 /* A damaged line counts as wanted, unless a later one up to `high` proves that it is not. */

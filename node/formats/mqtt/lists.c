@@ -1,5 +1,7 @@
 #include "node/formats/mqtt/lists.h"
 
+#include "base/bisect.h"
+
 void mqtt_list_cut(struct buf *list, size_t at, size_t size)
 {
     CHECK(size);
@@ -87,12 +89,7 @@ static uint16_t id_at(const struct buf *ids, size_t index)
 /* Sets *at to the offset at which the ID is or belongs. */
 static bool locate(const struct buf *ids, uint16_t id, size_t *at)
 {
-    size_t low = 0;
-    for (size_t high = mqtt_ids_count(ids); low < high;) {
-        size_t middle = low + (high - low) / 2;
-        if (id_at(ids, middle) < id) low = middle + 1;
-        else high = middle;
-    }
+    size_t low = BISECT(i, 0, mqtt_ids_count(ids), id_at(ids, i) < id);
     *at = low * sizeof id;
     return low < mqtt_ids_count(ids) && id_at(ids, low) == id;
 }

@@ -1,5 +1,6 @@
 #include "node/http/state/log_readers.h"
 
+#include "base/bisect.h"
 #include "base/mem.h"
 #include "base/u64.h"
 #include "node/http/state/shards.h"
@@ -16,12 +17,7 @@ struct walk {
 
 struct log_use *log_use_of(struct log_uses *u, uint64_t queue)
 {
-    size_t low = 0, high = u->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (u->items[middle].queue < queue) low = middle + 1;
-        else high = middle;
-    }
+    size_t low = BISECT(i, 0, u->count, u->items[i].queue < queue);
     if (low < u->count && u->items[low].queue == queue) return &u->items[low];
     u->items = mem_grow(u->items, &u->capacity, u->count + 1, sizeof *u->items);
     memmove(&u->items[low + 1], &u->items[low], (u->count++ - low) * sizeof *u->items);

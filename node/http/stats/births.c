@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "base/bisect.h"
+
 /* One goes: that whose gap, filled by the next one, is the smallest beside its age. So what is old is coarse, and never
  * coarser than it is old. The first one stays: it stands for all that was there before. */
 static void thin(struct births *b)
@@ -29,11 +31,6 @@ void births_note(struct births *b, uint64_t last, uint64_t at_ms)
 
 uint64_t births_of(const struct births *b, uint64_t number)
 {
-    size_t low = 0, high = b->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (b->items[middle].last < number) low = middle + 1;
-        else high = middle;
-    }
+    size_t low = BISECT(i, 0, b->count, b->items[i].last < number);
     return low < b->count ? b->items[low].at_ms : 0;
 }

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/bisect.h"
 #include "base/check.h"
 #include "base/mem.h"
 
@@ -92,12 +93,8 @@ bool samples_at(const struct samples *s, unsigned age_s, uint64_t at_ms, unsigne
     unsigned i = 0;
     while (i + 1 < s->count && s->tiers[i].span_s < age_s) i++;
     const struct tier *t = &s->tiers[i];
-    size_t low = 0, high = t->count; /* the last point that is not later lies below `high` */
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (point(s, t, middle)[0] <= at_ms) low = middle + 1;
-        else high = middle;
-    }
+    /* The last point that is not later lies just below `low`. */
+    size_t low = BISECT(n, 0, t->count, point(s, t, n)[0] <= at_ms);
     if (!low) return false;
     *value = point(s, t, low - 1)[1 + column];
     return true;

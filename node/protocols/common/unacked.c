@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/bisect.h"
 #include "base/mem.h"
 
 void unacked_close(struct unacked *u)
@@ -33,11 +34,7 @@ struct unacked_entry *unacked_from(const struct unacked *u, uint64_t tag)
     if (tag <= u->entries[low].tag) return &u->entries[low];
     uint64_t distance = tag - u->entries[low].tag;
     if (distance < high - low && u->entries[low + distance].tag == tag) return &u->entries[low + distance];
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (u->entries[middle].tag < tag) low = middle + 1;
-        else high = middle;
-    }
+    low = BISECT(i, low, high, u->entries[i].tag < tag);
     return low < u->tail ? &u->entries[low] : NULL;
 }
 

@@ -1,5 +1,6 @@
 #include "node/queue/machine/producers.h"
 
+#include "base/bisect.h"
 #include "base/check.h"
 #include "base/fiber.h"
 #include "base/mem.h"
@@ -95,13 +96,7 @@ void producers_close(struct producers *p)
 /* Returns the index of the first range that does not end before `sequence`. */
 static size_t search(const struct range_set *r, uint64_t sequence)
 {
-    size_t low = 0, high = r->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (r->ranges[middle].last < sequence) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, r->count, r->ranges[i].last < sequence);
 }
 
 static bool contains(const struct range_set *r, uint64_t sequence)

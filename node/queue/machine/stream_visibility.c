@@ -1,5 +1,6 @@
 #include "node/queue/machine/stream_visibility.h"
 
+#include "base/bisect.h"
 #include "base/mem.h"
 #include "base/u64.h"
 #include "node/formats/kafka/batch.h"
@@ -14,13 +15,7 @@ struct visible_fetch {
 static size_t first_ending_after(const struct stream_visibility *v, uint64_t offset)
 {
     const struct aborted_transaction *items = (const void *)v->aborted->data;
-    size_t low = 0, high = v->aborted_count;
-    while (low < high) {
-        size_t middle = low + ((high - low) / 2);
-        if (items[middle].end <= offset) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, v->aborted_count, items[i].end <= offset);
 }
 
 bool stream_visibility_is_aborted(const struct stream_visibility *v, const struct run_piece *piece,

@@ -1,5 +1,6 @@
 /* A port: this shard's end of a conversation with one group. Numbers commands, keeps chunks until they are applied,
  * sends them again after a change of leader (docs/internals/architecture.md, "Ports"). */
+#include "base/bisect.h"
 #include "base/check.h"
 #include "base/circular.h"
 #include "node/queue/machine/port_table.h"
@@ -396,13 +397,7 @@ void port_welcomed(struct port *p)
 /* Returns the index of the first refused number that is not below `number`. A link can have its whole window refused. */
 static size_t find_refused(const struct port *p, uint64_t number)
 {
-    size_t low = 0, high = p->refused_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (p->refused[middle] < number) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, p->refused_count, p->refused[i] < number);
 }
 
 bool port_was_refused(const struct port *p, uint64_t number)

@@ -1,5 +1,6 @@
 /* What a port does when its group reports departures: it waits for the topology, takes its consumers and deliveries over
  * in the new group, and has its commands rewritten. Afterwards it repeats the settlements of those deliveries there. */
+#include "base/bisect.h"
 #include "base/check.h"
 #include "base/u64.h"
 #include "node/queue/machine/queue_machine.h"
@@ -49,13 +50,7 @@ bool redirect_has_delivery(const struct port *p, uint64_t dseq)
 
 static size_t count_below(const struct moved_deliveries *moved, uint64_t dseq)
 {
-    size_t low = 0, high = moved->count;
-    while (low < high) {
-        size_t middle = low + ((high - low) / 2);
-        if (moved->dseqs[middle] < dseq) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, moved->count, moved->dseqs[i] < dseq);
 }
 
 /* A transaction can be rolled back, and its deliveries settled again. */

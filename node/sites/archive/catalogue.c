@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/bisect.h"
 #include "base/mem.h"
 
 enum { LOAD_ATTEMPTS = 3 }; /* The writer may delete an outdated index between the listing and the read. */
@@ -96,13 +97,7 @@ void catalogue_close(struct catalogue *c)
 /* Returns the place of the first series whose ID is not below `id`. */
 static size_t place_of(const struct catalogue *c, const char *id)
 {
-    size_t low = 0;
-    for (size_t high = c->count; low < high;) {
-        size_t middle = (low + high) / 2;
-        if (strncmp(c->series[middle]->id, id, SERIES_ID_DIGITS) < 0) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, c->count, strncmp(c->series[i]->id, id, SERIES_ID_DIGITS) < 0);
 }
 
 struct series *catalogue_find(const struct catalogue *c, const char *id)

@@ -1,5 +1,6 @@
 #include "node/queue/machine/core/former_histories.h"
 
+#include "base/bisect.h"
 #include "node/queue/machine/core/private.h"
 
 static bool is_before(const struct former_history *h, uint64_t queue, uint16_t level)
@@ -17,12 +18,7 @@ static void append(struct former_histories *list, struct former_history h)
 const struct former_history *former_histories_of(const struct queue_machine *m, uint64_t queue, uint16_t level, size_t *count)
 {
     const struct former_histories *list = &m->former_histories;
-    size_t first = 0;
-    for (size_t end = list->count; first < end;) {
-        size_t middle = first + ((end - first) / 2);
-        if (is_before(&list->items[middle], queue, level)) first = middle + 1;
-        else end = middle;
-    }
+    size_t first = BISECT(i, 0, list->count, is_before(&list->items[i], queue, level));
     *count = 0;
     while (first + *count < list->count && is_before(&list->items[first + *count], queue, level + 1)) ++*count;
     return *count ? &list->items[first] : NULL;

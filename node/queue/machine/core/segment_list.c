@@ -1,5 +1,6 @@
 /* The list of segments that streams and traces share. */
 #include "node/queue/machine/segment_list.h"
+#include "base/bisect.h"
 #include "base/u64.h"
 #include "node/queue/machine/core/private.h"
 
@@ -30,12 +31,8 @@ const struct log_run *segment_list_find(const struct segment_list *l, uint64_t o
 {
     CHECK(l->count <= l->capacity);
     offset = offset_gaps_skip(&l->gaps, offset);
-    size_t low = 0, high = l->count; /* the last that begins at or before it */
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (l->runs[middle].first <= offset) low = middle + 1;
-        else high = middle;
-    }
+    /* The last run that begins at or before the offset lies just below `low`. */
+    size_t low = BISECT(i, 0, l->count, l->runs[i].first <= offset);
     if (offset >= l->next || !l->count) return NULL;
     return &l->runs[low ? low - 1 : 0];
 }

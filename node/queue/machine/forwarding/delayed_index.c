@@ -1,4 +1,5 @@
 /* The stored form of a run: the pages of its index, and its layout (docs/internals/formats/manifest.md). */
+#include "base/bisect.h"
 #include "node/queue/machine/forwarding/delayed_run.h"
 #include "replication/store/damage.h"
 #include "replication/store/table_records.h"
@@ -99,13 +100,7 @@ struct location *delayed_layout_page(const struct delayed_layout *l, uint32_t pa
 /* Returns the index at which the segment's share is or belongs. */
 static size_t find_share(const struct delayed_layout *l, uint32_t segment)
 {
-    size_t low = 0;
-    for (size_t high = l->share_count; low < high;) {
-        size_t middle = low + (high - low) / 2;
-        if (l->shares[middle].segment < segment) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, l->share_count, l->shares[i].segment < segment);
 }
 
 void delayed_layout_add(struct delayed_layout *l, uint32_t segment, uint64_t bytes)

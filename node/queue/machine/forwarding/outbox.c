@@ -1,3 +1,4 @@
+#include "base/bisect.h"
 #include "base/circular.h"
 #include "base/fiber.h"
 #include "node/queue/machine/forwarding/private.h"
@@ -420,13 +421,7 @@ void queue_machine_lanes(const struct queue_machine *m, struct effects *effects)
 static const struct lane_item *search(const struct lane *lane, uint64_t after)
 {
     if (!lane || last_number(lane) <= after) return NULL;
-    uint64_t low = lane->head, high = lane->end - 1;
-    while (low < high) {
-        uint64_t middle = low + (high - low) / 2;
-        if (lane_item_at(lane, middle)->record->number <= after) low = middle + 1;
-        else high = middle;
-    }
-    return lane_item_at(lane, low);
+    return lane_item_at(lane, BISECT(i, lane->head, lane->end - 1, lane_item_at(lane, i)->record->number <= after));
 }
 
 /* A batch has no gaps, so the leader sees nothing beyond the first spilled message. */

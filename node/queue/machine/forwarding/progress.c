@@ -1,5 +1,6 @@
 #include "node/queue/machine/forwarding/progress.h"
 
+#include "base/bisect.h"
 #include "base/check.h"
 #include "base/mem.h"
 
@@ -11,13 +12,7 @@ struct progress_item {
 /* Returns the index at which the ID is or belongs. */
 static size_t find(const struct progress_table *t, uint64_t id)
 {
-    size_t low = 0;
-    for (size_t high = t->count; low < high;) {
-        size_t middle = low + ((high - low) / 2);
-        if (t->items[middle].id < id) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, t->count, t->items[i].id < id);
 }
 
 static void add(struct progress_table *t, uint64_t id, uint32_t messages)

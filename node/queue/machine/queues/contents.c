@@ -45,13 +45,7 @@ static bool list_page(struct queue_machine *m, uint32_t segment, const struct pa
 /* Moves the cursor to the first page at or after it. Returns false if there is none. */
 static bool seek_page(const struct queue_machine *m, struct content_name *cursor, const struct page **page)
 {
-    size_t low = 0;
-    for (size_t high = m->queue_count; low < high;) {
-        size_t middle = low + (high - low) / 2;
-        if (m->order[middle]->id < cursor->owner) low = middle + 1;
-        else high = middle;
-    }
-    for (size_t i = low; i < m->queue_count; i++) {
+    for (size_t i = queue_order_position(m, cursor->owner); i < m->queue_count; i++) {
         const struct queue *q = m->order[i];
         if (q->id != cursor->owner) *cursor = (struct content_name){CONTENT_QUEUED, q->id, 0};
         for (uint64_t level = level_of(cursor->number); level < q->level_count; level++) {

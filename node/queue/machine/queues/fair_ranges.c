@@ -1,5 +1,6 @@
 #include "node/queue/machine/queues/fair_ranges.h"
 
+#include "base/bisect.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "node/queue/machine/queues/page.h"
@@ -32,12 +33,7 @@ size_t fair_ranges_find(const struct fair_ranges *s, uint64_t number)
     size_t low = s->head, high = s->tail;
     if (low == high || s->items[low].end > number) return low;
     if (++low == high || s->items[low].end > number) return low; /* A delivery has used up the first range. */
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (s->items[middle].end <= number) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, low, high, s->items[i].end <= number);
 }
 
 static void merge_closest(struct fair_ranges *s, size_t count)

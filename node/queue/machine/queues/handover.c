@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/bisect.h"
 #include "base/u64.h"
 #include "node/queue/machine/port_id.h"
 
@@ -10,13 +11,7 @@
 
 static size_t position_of(const struct queues_state *s, uint64_t queue)
 {
-    size_t low = 0, high = s->handover_count;
-    while (low < high) {
-        size_t middle = low + ((high - low) / 2);
-        if (s->handovers[middle].queue < queue) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, s->handover_count, s->handovers[i].queue < queue);
 }
 
 struct handover *handover_find(const struct queue_machine *m, uint64_t queue)

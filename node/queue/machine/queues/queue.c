@@ -1,4 +1,5 @@
 /* A queue: found, made, dropped. */
+#include "base/bisect.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/owed.h"
@@ -16,13 +17,7 @@ struct queue *queue_find(struct queue_machine *m, uint64_t id)
 
 size_t queue_order_position(const struct queue_machine *m, uint64_t id)
 {
-    size_t low = 0, high = m->queue_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (m->order[middle]->id < id) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return BISECT(i, 0, m->queue_count, m->order[i]->id < id);
 }
 
 struct queue *queue_make(struct queue_machine *m, uint64_t id)

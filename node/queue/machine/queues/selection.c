@@ -1,5 +1,6 @@
 #include "node/queue/machine/queues/selection.h"
 
+#include "base/bisect.h"
 #include "node/queue/machine/queues/lookahead.h"
 
 enum { COMPACT_MIN = 16 /* matches */ };
@@ -96,14 +97,9 @@ struct matches *selection_level(struct selection *s, uint8_t level)
 
 static size_t count_below(const struct matches *matches, uint64_t number)
 {
-    size_t low = 0, high = matches->count;
-    if (high && matches->numbers[high - 1] < number) return high;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (matches->numbers[middle] < number) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    size_t count = matches->count;
+    if (count && matches->numbers[count - 1] < number) return count;
+    return BISECT(i, 0, count, matches->numbers[i] < number);
 }
 
 bool selection_covers(const struct selection *s, uint8_t level, uint64_t number)
