@@ -10,7 +10,7 @@ add_library(sim_cluster OBJECT world.c node.c shards.c data.c watch.c net.c clie
     swarm/catch_up.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c
     swarm/copies.c swarm/witness.c swarm/zones.c swarm/config_files.c swarm/membership.c swarm/forced_recovery.c swarm/snapshots.c
     swarm/late_snapshot.c swarm/addresses.c swarm/recreation.c swarm/limits.c swarm/fair.c swarm/selectors.c swarm/loans.c
-    swarm/handovers.c swarm/shortage.c mechanisms.c)
+    swarm/handovers.c swarm/shortage.c mechanisms.c invariants/group.c invariants/log.c invariants/ports.c invariants/store.c)
 target_link_libraries(sim_cluster sim_command sim_disk node_protocols_stream node_runtime_engine replication_link node_protocols_amqp_session node_formats_amqp node_queue_meta node_queue_machine replication_group replication_cluster router base)
 
 add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c swarm/discards.c

@@ -1,13 +1,10 @@
 /* The machines of a node's groups under watch: after each entry their invariants hold, and all replicas agree. */
 #include "node/queue/machine/core/core.h"
 #include "node/queue/machine/strict_limit.h"
-#include "node/queue/port/check.h"
-#include "replication/group/check.h"
 #include "replication/group/group_internal.h"
-#include "replication/log/check.h"
 #include "replication/log/log_internal.h"
-#include "replication/store/check.h"
 #include "tests/sim/exceptions.h"
+#include "tests/sim/invariants/invariants.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/swarm/hooks.h"
 

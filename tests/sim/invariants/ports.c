@@ -1,4 +1,4 @@
-#include "node/queue/port/check.h"
+#include "tests/sim/invariants/invariants.h"
 
 #include "base/check.h"
 #include "node/queue/port/port_internal.h"

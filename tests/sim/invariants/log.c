@@ -1,4 +1,4 @@
-#include "replication/log/check.h"
+#include "tests/sim/invariants/invariants.h"
 
 #include "base/check.h"
 #include "replication/log/log_internal.h"

@@ -1,4 +1,4 @@
-#include "replication/group/check.h"
+#include "tests/sim/invariants/invariants.h"
 
 #include "base/check.h"
 #include "replication/group/group_internal.h"

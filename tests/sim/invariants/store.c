@@ -1,4 +1,4 @@
-#include "replication/store/check.h"
+#include "tests/sim/invariants/invariants.h"
 
 #include "replication/store/store_internal.h"
 
