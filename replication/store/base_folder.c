@@ -105,11 +105,6 @@ static bool is_stream_index(const struct manifest *m, uint32_t place)
 
 /* --- listings --- */
 
-static void add_name(void *names, const char *name)
-{
-    buf_put(names, name, strlen(name) + 1);
-}
-
 static const char *next_name(const struct buf *names, const char *name)
 {
     size_t at = name ? (size_t)(name - (const char *)names->data) + strlen(name) + 1 : 0;
@@ -143,7 +138,7 @@ static int remove_manifests(const struct base_folder *f, const struct buf *names
 int base_folder_clear(const struct base_folder *f, struct err *err)
 {
     struct buf names = {0};
-    int code = f->fs->list(f->fs, f->path, add_name, &names, err);
+    int code = f->fs->list(f->fs, f->path, fs_collect_name, &names, err);
     if (code == ERR_NOT_FOUND) code = 0;
     if (!code && names.size) {
         code = remove_manifests(f, &names, err);
@@ -160,7 +155,7 @@ bool base_folder_load(const struct base_folder *f, struct base_id *id, struct bu
 {
     struct buf names = {0};
     *id = (struct base_id){0};
-    f->fs->list(f->fs, f->path, add_name, &names, NULL);
+    f->fs->list(f->fs, f->path, fs_collect_name, &names, NULL);
     for (const char *name = NULL; !id->cut && (name = next_name(&names, name));) {
         char path[STORE_PATH_MAX];
         struct base_id found;
@@ -303,7 +298,7 @@ int base_folder_prepare(const struct base_folder *f, uint32_t timeline, const st
     join_path(f, adopting_name, adopting);
     int code = fs_make_folders(f->fs, f->path, err);
     if (!code && fs_exists(f->fs, adopting)) code = base_folder_clear(f, err);
-    if (!code) code = f->fs->list(f->fs, f->path, add_name, &p.names, err);
+    if (!code) code = f->fs->list(f->fs, f->path, fs_collect_name, &p.names, err);
     if (!code) code = remove_manifests(f, &p.names, err);
     if (!code) {
         for (const char *name = NULL; (name = next_name(&p.names, name));)

@@ -299,7 +299,7 @@ static void put_limits(const struct auth_defaults *d, struct slice vhost, struct
 }
 
 /* Without a topology, there are no users yet. */
-static void put_all(const struct auth_defaults *d, const struct topology *t, struct slice vhost, struct buf *items)
+void auth_defaults_put(const struct auth_defaults *d, const struct topology *t, struct slice vhost, struct buf *items)
 {
     struct slice none = {0};
     if (!d) return;
@@ -317,14 +317,9 @@ static void put_all(const struct auth_defaults *d, const struct topology *t, str
     }
 }
 
-void auth_defaults_put(const struct auth_defaults *d, const struct topology *t, struct slice vhost, struct buf *items)
-{
-    put_all(d, t, vhost, items);
-}
-
 void auth_defaults_put_first(const struct auth_seed *seed, struct buf *items)
 {
-    put_all(seed->defaults, NULL, slice_str(seed->vhost), items);
+    auth_defaults_put(seed->defaults, NULL, slice_str(seed->vhost), items);
 }
 
 void auth_defaults_attach_scram(const struct auth_seed *seed, json_t *user)

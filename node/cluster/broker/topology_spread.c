@@ -6,13 +6,13 @@
 #include "router/handover.h"
 #include "router/policy.h"
 
-static void tell_leader(struct broker *b, bool again)
+static void tell_leader(struct broker *b)
 {
     uint8_t leader = b->leaders[0].node;
     uint64_t index = b->topology_done[0];
     for (uint16_t shard = 1; shard < b->params.shard_count; shard++)
         if (b->topology_done[shard] < index) index = b->topology_done[shard];
-    if (!leader || (!again && leader == b->topology_told_to && index <= b->topology_told)) return;
+    if (!leader || (leader == b->topology_told_to && index <= b->topology_told)) return;
     b->topology_told = index;
     b->topology_told_to = leader;
     if (leader == b->params.node) {
@@ -28,7 +28,7 @@ static void tell_leader(struct broker *b, bool again)
 static void done(struct broker *b, uint16_t shard, uint64_t index)
 {
     if (shard < BROKER_SHARDS_MAX && index > b->topology_done[shard]) b->topology_done[shard] = index;
-    if (b->params.shard == 0) tell_leader(b, false);
+    if (b->params.shard == 0) tell_leader(b);
 }
 
 void topology_spread_turn(struct broker *b)

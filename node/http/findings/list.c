@@ -9,11 +9,6 @@
 #include "node/http/state/peers.h"
 #include "router/json.h"
 
-static uint64_t number_of(const json_t *object, const char *key)
-{
-    return (uint64_t)json_integer_value(json_object_get(object, key));
-}
-
 /* Links need the monitoring tag, as their status does. */
 static bool is_visible(struct request *r, const json_t *object)
 {
@@ -30,8 +25,8 @@ static void merge(json_t *merged, json_t *finding)
     json_object_del(finding, "detail");
     char *key = json_dumps(identity, JSON_COMPACT);
     const json_t *other = json_object_get(merged, key);
-    bool is_certain = !number_of(finding, "grace_period_ms"), other_is_certain = !number_of(other, "grace_period_ms");
-    if (!other || (is_certain == other_is_certain ? number_of(finding, "duration_ms") > number_of(other, "duration_ms") : is_certain))
+    bool is_certain = !json_get_u64(finding, "grace_period_ms"), other_is_certain = !json_get_u64(other, "grace_period_ms");
+    if (!other || (is_certain == other_is_certain ? json_get_u64(finding, "duration_ms") > json_get_u64(other, "duration_ms") : is_certain))
         json_object_set(merged, key, finding);
     free(key);
     json_decref(identity);
@@ -66,7 +61,7 @@ void api_findings_list(struct request *r, struct answer *a)
     json_array_insert_new(replies, 0, findings_here(r->http->findings));
     for (size_t i = 0; i < json_array_size(replies); i++) {
         const json_t *reply = json_array_get(replies, i), *list = json_object_get(reply, "findings");
-        if (caller_monitors(r)) unlisted += number_of(reply, "unlisted");
+        if (caller_monitors(r)) unlisted += json_get_u64(reply, "unlisted");
         for (size_t k = 0; (finding = json_array_get(list, k)); k++)
             if (is_visible(r, json_object_get(finding, "object"))) merge(merged, finding);
     }
@@ -77,7 +72,7 @@ void api_findings_list(struct request *r, struct answer *a)
     json_object_foreach(merged, key, finding) json_array_append(by_rank[rank_of(finding)], finding);
     for (unsigned rank = 0; rank <= FINDING_KINDS; rank++) {
         for (size_t i = 0; (finding = json_array_get(by_rank[rank], i)); i++) {
-            bool is_due = number_of(finding, "duration_ms") >= u64_min(grace_period_ms, number_of(finding, "grace_period_ms"));
+            bool is_due = json_get_u64(finding, "duration_ms") >= u64_min(grace_period_ms, json_get_u64(finding, "grace_period_ms"));
             if (is_due) name_client(r, finding);
             json_array_append(is_due ? findings : pending, finding);
         }

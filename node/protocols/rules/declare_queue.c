@@ -18,11 +18,6 @@ static const char generated_prefix[] = "amq.gen-";
 
 enum { NAME_PREFIX_MAX = 64 }; /* bytes of x-name-prefix, as in RabbitMQ */
 
-static const struct queue_record *look_up(const struct principal *p, struct slice name)
-{
-    return access_find_queue(p, name);
-}
-
 static bool is_locked(const struct principal *p, const struct queue_record *queue)
 {
     return queue->exclusive && queue->owner != p->connection;
@@ -47,7 +42,7 @@ enum rule_result declare_find_queue(struct principal *p, struct slice name, enum
         if (result == RULE_DONE) result = access_check_session_queue(p, name, refusal);
         if (result != RULE_DONE) return result;
     }
-    *queue = look_up(p, name);
+    *queue = access_find_queue(p, name);
     if (!*queue) return declare_refuse_missing(p, RESOURCE_QUEUE, name, refusal);
     if (is_locked(p, *queue)) return refuse_locked(p, name, refusal);
     if (!(*queue)->is_log || use < QUEUE_USE_GET) return RULE_DONE;
@@ -61,7 +56,7 @@ enum rule_result declare_find_stream(struct principal *p, struct slice name, enu
 {
     enum rule_result result = access_check(p, permission, RESOURCE_QUEUE, name, refusal);
     if (result != RULE_DONE) return result;
-    *stream = look_up(p, name);
+    *stream = access_find_queue(p, name);
     return *stream && (*stream)->is_log ? RULE_DONE : declare_refuse_missing(p, RESOURCE_QUEUE, name, refusal);
 }
 
@@ -288,7 +283,7 @@ static enum rule_result plan_named(struct principal *p, const struct queue_reque
     c->auto_delete = request->auto_delete;
     c->compares_labels = p->settings->compares_labels;
     c->arguments = with_default_type(p, request, &plan->arguments);
-    plan->queue = look_up(p, c->name);
+    plan->queue = access_find_queue(p, c->name);
     return plan->queue ? plan_existing(p, plan, refusal) : plan_new(p, request, plan, refusal);
 }
 
@@ -340,10 +335,10 @@ enum rule_result declare_queue_arguments(struct principal *p, const struct queue
 {
     struct topology_command *c = &plan->command;
     if (declare_plan_init(p, TOPOLOGY_QUEUE_ARGUMENTS, request->name, plan, refusal) != RULE_DONE) return RULE_REFUSED;
-    if (look_up(p, request->name)) c->name = request->name; /* The name of a stream can contain line breaks. */
+    if (access_find_queue(p, request->name)) c->name = request->name; /* The name of a stream can contain line breaks. */
     enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, c->name, refusal);
     if (result != RULE_DONE) return result;
-    plan->queue = look_up(p, c->name);
+    plan->queue = access_find_queue(p, c->name);
     if (!plan->queue) return declare_refuse_missing(p, RESOURCE_QUEUE, c->name, refusal);
     queue_update_complete(plan->queue, request->arguments, &plan->arguments);
     c->queue_id = plan->queue->id;
@@ -362,11 +357,11 @@ enum rule_result declare_delete_queue(struct principal *p, struct slice name, ui
     struct topology_result examined;
     if (declare_plan_init(p, TOPOLOGY_QUEUE_DELETE, name, plan, refusal) != RULE_DONE) return RULE_REFUSED;
     /* The stream protocol creates streams whose names contain line breaks. */
-    if (c->name.size < name.size && look_up(p, name))
+    if (c->name.size < name.size && access_find_queue(p, name))
         c->name = slice_of(memcpy(plan->name, name.data, name.size), name.size);
     enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, c->name, refusal);
     if (result != RULE_DONE) return result;
-    plan->queue = look_up(p, c->name);
+    plan->queue = access_find_queue(p, c->name);
     if (!plan->queue) {
         plan->action = DECLARE_NOTHING;
         return access_when_current(p, RULE_DONE);

@@ -1,5 +1,6 @@
 /* Hashes the parts of a message that stay the same when it is committed or dead-lettered (node/queue/leader/death.h). */
 #include "base/hash.h"
+#include "base/split.h"
 #include "node/formats/message/properties.h"
 #include "node/formats/message/table.h"
 #include "node/queue/leader/deaths.h"
@@ -16,21 +17,16 @@ static bool parse(struct slice bytes, struct parsed_message *m)
            !amqp_properties_decode(m->content.properties, &m->properties);
 }
 
-static bool begins_with(struct slice key, const char *prefix)
-{
-    return key.size >= strlen(prefix) && !memcmp(key.data, prefix, strlen(prefix));
-}
-
 /* An abandoned message keeps the one header that tells it from a committed one. */
 static bool is_changed_by_commit(struct slice key)
 {
-    return begins_with(key, "x-half-") && !slice_is(key, "x-half-given-up");
+    return split_begins(key, "x-half-") && !slice_is(key, "x-half-given-up");
 }
 
 static bool is_changed_by_death(struct slice key)
 {
-    return slice_is(key, "x-death") || slice_is(key, "CC") || begins_with(key, "x-first-death-") ||
-           begins_with(key, "x-last-death-");
+    return slice_is(key, "x-death") || slice_is(key, "CC") || split_begins(key, "x-first-death-") ||
+           split_begins(key, "x-last-death-");
 }
 
 static uint64_t hash_message(const struct parsed_message *m, bool (*is_changed)(struct slice key), uint64_t seed)

@@ -34,7 +34,7 @@ static uint64_t expiry(struct queue_machine *m, struct queue *q, uint64_t ttl_ms
     return ttl >= UINT64_MAX - start_ms ? 0 : start_ms + ttl;
 }
 
-static bool is_full(const struct queue *q, uint32_t body)
+bool queue_lacks_room(const struct queue *q, uint32_t body)
 {
     const struct queue_settings *s = &q->settings;
     return (s->max_length >= 0 && q->ready + 1 > (uint64_t)s->max_length) ||
@@ -63,11 +63,6 @@ static void drop_head_pages(struct queue_machine *m, struct queue *q, uint8_t le
 bool queue_is_too_long(const struct queue *q)
 {
     return over_length(&q->settings, q->ready, q->ready_bytes);
-}
-
-bool queue_lacks_room(const struct queue *q, uint32_t body)
-{
-    return is_full(q, body);
 }
 
 /* One key's flood must not push out the messages of the others, and selectors get time to find theirs. */
@@ -231,7 +226,7 @@ static void trace_not_enqueued(struct queue_machine *m, struct queue *q, const s
 /* A queue must not refuse a message only because the windows of its consumers are small. */
 static void make_room(struct queue_machine *m, struct queue *q, uint32_t body, struct effects *effects)
 {
-    if (q->settings.overflow != OVERFLOW_DROP_HEAD && !q->is_blocked_by_clients && is_full(q, body))
+    if (q->settings.overflow != OVERFLOW_DROP_HEAD && !q->is_blocked_by_clients && queue_lacks_room(q, body))
         window_deliver_urgent(m, q, &body, effects);
 }
 
@@ -241,7 +236,7 @@ static bool put_if_room(struct queue_machine *m, struct queue *q, const struct c
 {
     if (level_full(queue_level(q, level_of(q, c)))) return false;
     make_room(m, q, content->body, effects);
-    if (q->settings.overflow == OVERFLOW_DROP_HEAD || !is_full(q, content->body)) {
+    if (q->settings.overflow == OVERFLOW_DROP_HEAD || !queue_lacks_room(q, content->body)) {
         put(m, q, c, content, windowed, effects);
         return true;
     }
@@ -292,7 +287,7 @@ static bool would_take(struct queue_machine *m, struct queue *q, const struct co
     if (q->settings.is_log) return (c->flags & ENQUEUE_MARKED) && c->marks.entry.data;
     if (is_duplicate(m, q, c, windowed)) return true;
     return !level_full(queue_level(q, level_of(q, c))) &&
-           (q->settings.overflow == OVERFLOW_DROP_HEAD || !is_full(q, body));
+           (q->settings.overflow == OVERFLOW_DROP_HEAD || !queue_lacks_room(q, body));
 }
 
 static bool is_windowed(const struct command_enqueue *c, uint32_t at)
@@ -366,7 +361,7 @@ static void release_own_key(struct queue *q, struct machine_port *port, const st
 /* A message that goes straight to a consumer needs no room, so one that exceeds the limit does not wait for ever. */
 static bool would_drop_head(struct queue_machine *m, struct queue *q, const struct content *message)
 {
-    if (q->settings.overflow != OVERFLOW_DROP_HEAD || !is_full(q, (uint32_t)message->body.size)) return false;
+    if (q->settings.overflow != OVERFLOW_DROP_HEAD || !queue_lacks_room(q, (uint32_t)message->body.size)) return false;
     if (q->ready || unacked_limit_stops_new(m, q) || pacing_lacks_memory(m, q) || annotation_limit_slows(m, q)) return true;
     queue_deliver(m, q, NULL); /* It delivers nothing, but completes a pending change of the single active consumer. */
     if (!next_consumer(q) || q->selections) return true; /* It may match no selector. */
