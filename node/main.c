@@ -25,7 +25,6 @@
 #include "node/runtime/start/discovery.h"
 #include "node/runtime/start/force.h"
 #include "node/runtime/start/join.h"
-#include "node/runtime/start/join_files.h"
 #include "node/runtime/start/logging.h"
 #include "node/runtime/start/options.h"
 #include "node/runtime/start/owner.h"

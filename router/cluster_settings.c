@@ -1,6 +1,5 @@
 #include "router/cluster_settings.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"

@@ -4,7 +4,6 @@
 #include "base/hash.h"
 #include "router/policy_index.h"
 #include "router/recreation_internal.h"
-#include "router/registry.h"
 #include "router/site.h"
 
 #define UNKNOWN_QUEUES UINT64_MAX /* stands in for the IDs of deletions that were not recorded */

@@ -3,7 +3,6 @@
 #include "router/legacy.h"
 #include "router/topology_internal.h"
 
-#include "base/field_table.h"
 #include "router/exchange_type.h"
 #include "router/members.h"
 

@@ -3,7 +3,6 @@
 #include "router/cluster_identity.h"
 #include "router/legacy.h"
 #include "router/members_internal.h"
-#include "router/policy.h"
 #include "router/retention_upgrade.h"
 
 struct members *members_create(uint32_t group_count)

@@ -4,7 +4,6 @@
 #include "router/internal_state.h"
 #include "router/legacy.h"
 #include "router/members_internal.h"
-#include "router/policy.h"
 #include "router/recreation_internal.h"
 #include "router/retention_upgrade.h"
 #include "router/shovel_sources.h"

@@ -6,7 +6,6 @@
  * binds; one way after the other would be exponential for `#.a.#.a.#.a...`. Source: AMQP 0-9-1 section 3.1.3.3;
  * RabbitMQ for the empty key. */
 #include "base/split.h"
-#include "router/route.h"
 #include "router/topology_internal.h"
 
 struct topic_node {

@@ -1,5 +1,4 @@
 /* Vhosts: what a new one has in it, and what goes with one. */
-#include "router/registry.h"
 #include "router/topology_internal.h"
 
 struct vhost *vhost_find(const struct topology *t, struct slice name)

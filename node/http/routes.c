@@ -1,10 +1,7 @@
 /* From a request to the family that answers it, by the table of route_table.c. */
-#include <stdlib.h>
-
 #include <microhttpd.h>
 
 #include "base/mem.h"
-#include "config/config.h"
 #include "node/access/auth/undecided.h"
 #include "node/http/api/handlers.h"
 #include "node/http/definitions/definitions.h"
@@ -18,7 +15,6 @@
 #include "node/http/state/majority.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/read_barrier.h"
-#include "node/http/state/shards.h"
 #include "node/http/state/site.h"
 #include "node/http/stats/stats.h"
 #include "node/runtime/shard/redundancy.h"

@@ -1,7 +1,6 @@
 #include "replication/cluster/layout.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "base/mem.h"
 #include "replication/cluster/reached.h"

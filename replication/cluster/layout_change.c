@@ -1,6 +1,4 @@
 /* Another number of shards: opens the old logs, writes the new ones beside them, and switches. */
-#include <string.h>
-
 #include "base/check.h"
 #include "base/mem.h"
 #include "replication/cluster/inline_executor.h"

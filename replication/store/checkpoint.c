@@ -1,6 +1,5 @@
 /* A checkpoint: places are given out at once on the loop, the bytes are written later on the executor, and nothing
  * counts before the manifest is durable. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/uio.h>
 

@@ -1,6 +1,5 @@
 /* Runs on their way to another replica. They are the same on all, so what is here of one stays, and only the rest is
  * fetched. */
-#include <stdio.h>
 #include <sys/uio.h>
 
 #include "replication/store/store_internal.h"

@@ -1,6 +1,5 @@
 #include "replication/store/transfer.h"
 
-#include <stdio.h>
 #include <sys/uio.h>
 
 #include "base/u64.h"

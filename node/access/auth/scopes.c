@@ -1,8 +1,6 @@
 /* Matches names against the scopes of a grant. */
 #include "node/access/auth/scopes.h"
 
-#include <ctype.h>
-
 #include "base/hex.h"
 #include "base/split.h"
 

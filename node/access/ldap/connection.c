@@ -1,6 +1,5 @@
 #include "node/access/ldap/connection.h"
 
-#include <errno.h>
 #include <ldap.h>
 #include <netdb.h>
 #include <netinet/tcp.h>

@@ -1,6 +1,4 @@
 /* AMQP's texts and tables as JSON. */
-#include <string.h>
-
 #include "node/formats/json/json_amqp.h"
 #include "base/mem.h"
 #include "node/formats/json/base64.h"

@@ -1,7 +1,5 @@
 #include "node/formats/message/table.h"
 
-#include <inttypes.h>
-
 #include "base/field_table.h"
 #include "base/map.h"
 

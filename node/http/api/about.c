@@ -1,6 +1,5 @@
 /* What this node consists of: ports, exchange types, mechanisms, plugins as RabbitMQ's tools know them. */
 #include <openssl/crypto.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/version.h"

@@ -17,7 +17,6 @@
 #include "node/sites/archive/objects/objects.h"
 #include "node/sites/archive/objects/secrets.h"
 #include "node/sites/archive/writer/archive.h"
-#include "router/members.h"
 
 enum {
     PROBE_TIMEOUT_S = 20,

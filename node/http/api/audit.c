@@ -11,7 +11,6 @@
 #include "node/http/state/items.h"
 #include "node/http/state/peers.h"
 #include "node/queue/port/events.h"
-#include "router/members.h"
 
 struct entries {
     json_t *array;

@@ -1,6 +1,5 @@
 /* /api/bindings, and the bindings of one exchange or queue. */
 #include <ctype.h>
-#include <stdio.h>
 
 #include "base/field_table.h"
 #include "base/hash.h"

@@ -1,6 +1,5 @@
 /* /api/channels and /api/consumers */
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "node/formats/json/json_amqp.h"
 #include "node/formats/message/table.h"

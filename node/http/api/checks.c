@@ -13,8 +13,6 @@
 #include "node/http/stats/process.h"
 #include "node/http/stats/totals.h"
 #include "node/runtime/shard/descriptors.h"
-#include "node/system/net/net.h"
-#include "router/members.h"
 
 void check_passed(struct answer *a)
 {

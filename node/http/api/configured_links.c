@@ -8,11 +8,9 @@
 #include "node/http/request/list_text.h"
 #include "node/http/request/rows.h"
 #include "node/http/state/caller.h"
-#include "node/http/state/peers.h"
 #include "node/runtime/link_runner/plan.h"
 #include "node/sites/links/federation/upstream.h"
 #include "router/json.h"
-#include "router/site.h"
 
 /* Finding the federation links takes a walk over all queues, so a scrape repeats it only after a change. Shard 0's. */
 struct configured_links {

@@ -1,6 +1,5 @@
 /* /api/connections */
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/erlang_fields.h"

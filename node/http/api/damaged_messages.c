@@ -18,7 +18,6 @@
 #include "node/queue/leader/discard.h"
 #include "node/queue/machine/trace.h"
 #include "node/runtime/engine/engine.h"
-#include "router/members.h"
 
 enum {
     REBUILD_QUEUES_MAX = 10000, /* that are named for one replica */

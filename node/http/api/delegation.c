@@ -5,7 +5,6 @@
 #include "base/split.h"
 #include "config/config.h"
 #include "node/formats/json/json_amqp.h"
-#include "node/formats/message/table.h"
 #include "node/http/request/secrets.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/message_operations.h"

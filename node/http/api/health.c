@@ -12,7 +12,6 @@
 #include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/link_hold.h"
 #include "node/runtime/shard/redundancy.h"
-#include "router/members.h"
 #include "router/registry.h"
 #include "router/site.h"
 

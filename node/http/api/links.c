@@ -1,6 +1,4 @@
 /* /api/shovels, /api/federation-links and /api/link-cleanups: what the runners of all nodes report (struct http_links). */
-#include <stdio.h>
-
 #include "base/mem.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/erlang_fields.h"

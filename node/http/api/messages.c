@@ -1,5 +1,4 @@
 /* Publishing and getting messages over HTTP: for people and for tests, not for traffic. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "node/formats/json/base64.h"

@@ -1,11 +1,9 @@
 /* /api/nodes: each node tells its own facts (node_here()); of one that does not answer its name is known. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "config/config.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/erlang_fields.h"
 #include "node/http/api/families.h"

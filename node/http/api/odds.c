@@ -1,6 +1,4 @@
 /* Paths that RabbitMQ's tools call now and then, and that ask for little here. */
-#include <stdio.h>
-
 #include "base/mem.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/request.h"

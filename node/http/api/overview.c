@@ -11,7 +11,6 @@
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/majority.h"
-#include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
 

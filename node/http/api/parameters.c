@@ -8,7 +8,6 @@
 #include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/request/secrets.h"
 #include "node/http/state/caller.h"

@@ -4,7 +4,6 @@
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/items.h"
-#include "router/members.h"
 #include "router/parking.h"
 #include "router/queue_arguments.h"
 

@@ -5,7 +5,6 @@
 #include "node/http/api/handlers.h"
 #include "node/http/api/holders.h"
 #include "node/http/api/queue_json.h"
-#include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/fair_keys.h"

@@ -1,7 +1,6 @@
 #include "node/http/api/secret_rotation.h"
 
 #include "node/formats/json/json_amqp.h"
-#include "node/http/api/handlers.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/link_runner/uri_seal.h"
 #include "router/site.h"

@@ -11,7 +11,6 @@
 #include "node/http/request/listing.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/ends.h"
-#include "node/http/state/shards.h"
 #include "node/http/stats/client_walk.h"
 #include "node/protocols/stream/listing.h"
 

@@ -11,8 +11,6 @@
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/items.h"
-#include "node/http/state/shards.h"
-#include "router/members.h"
 
 static struct item_name name_of(struct slice user)
 {

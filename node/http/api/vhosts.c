@@ -1,6 +1,4 @@
 /* /api/vhosts */
-#include <stdio.h>
-
 #include "base/hash.h"
 #include "base/map.h"
 #include "base/mem.h"

@@ -5,7 +5,6 @@
 #include "base/mem.h"
 #include "node/http/definitions/destinations.h"
 #include "node/http/definitions/rehearsal.h"
-#include "node/http/state/shards.h"
 #include "router/json.h"
 #include "router/queue_arguments.h"
 #include "router/vhost_objects.h"

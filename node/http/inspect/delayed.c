@@ -8,7 +8,6 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/message_operations.h"
-#include "node/http/state/operations.h"
 
 static void answer_result(struct answer *a, const char *result)
 {

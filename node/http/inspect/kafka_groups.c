@@ -11,7 +11,6 @@
 #include "node/http/state/operations.h"
 #include "node/queue/machine/kafka_group_command.h"
 #include "router/kafka_topic.h"
-#include "router/replicas.h"
 
 /* --- listing --- */
 

@@ -10,7 +10,6 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/shards.h"
 #include "node/queue/leader/leader.h"
-#include "router/replicas.h"
 
 enum { STREAMS_SHOWN_MAX = 100 }; /* of one transaction */
 

@@ -7,7 +7,6 @@
 #include "node/http/inspect/kafka_groups.h"
 #include "node/http/inspect/kafka_topic_survey.h"
 #include "node/http/request/interruption.h"
-#include "node/http/request/listing.h"
 #include "node/http/request/budget.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"

@@ -5,7 +5,6 @@
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/state/operations.h"
 #include "node/queue/machine/mqtt_command.h"
-#include "router/replicas.h"
 
 struct session_deletion {
     struct slice client_id, queue;

@@ -1,8 +1,6 @@
 /* /metrics and its relatives: what kind is asked for, and the text format. */
 #include "node/http/metrics/metrics.h"
 
-#include <stdio.h>
-
 #include "base/mem.h"
 #include "base/u64.h"
 #include "node/http/request/budget.h"

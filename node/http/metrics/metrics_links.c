@@ -3,7 +3,6 @@
 #include "node/http/api/families.h"
 #include "node/http/findings/findings.h"
 #include "node/http/metrics/metrics.h"
-#include "node/http/state/shards.h"
 #include "router/json.h"
 
 #include <stdio.h>

@@ -4,7 +4,6 @@
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
-#include "node/http/stats/ledgers.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
 #include "node/queue/port/kafka_consumers.h"

@@ -1,6 +1,5 @@
 /* Answers in RabbitMQ's form. */
 #include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/secret.h"

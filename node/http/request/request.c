@@ -1,6 +1,5 @@
 /* What a request asks for besides its path: options and heads. */
 #include <stdio.h>
-#include <stdlib.h>
 
 #include <microhttpd.h>
 

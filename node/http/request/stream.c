@@ -2,7 +2,6 @@
 
 #include <microhttpd.h>
 #include <string.h>
-#include <strings.h>
 #include <zlib.h>
 
 #include "base/check.h"

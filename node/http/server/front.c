@@ -1,8 +1,6 @@
 #include "node/http/server/front.h"
 
-#include <errno.h>
 #include <microhttpd.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include "base/list.h"

@@ -2,7 +2,6 @@
 #include <microhttpd.h>
 
 #include "base/mem.h"
-#include "config/config.h"
 #include "node/http/server/front.h"
 #include "node/http/server/server.h"
 #include "replication/sys/tls.h"

@@ -8,7 +8,6 @@
 #include <microhttpd.h>
 
 #include "base/mem.h"
-#include "config/config.h"
 #include "node/http/request/interruption.h"
 #include "node/http/server/closer.h"
 #include "node/http/server/lobby.h"

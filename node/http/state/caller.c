@@ -15,7 +15,6 @@
 #include "node/http/state/api_session.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
-#include "node/http/state/items.h"
 #include "node/http/state/majority.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"

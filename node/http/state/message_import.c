@@ -6,7 +6,6 @@
 #include "node/queue/port/connections.h"
 #include "node/queue/port/log_entry.h"
 #include "node/queue/port/quota.h"
-#include "router/members.h"
 #include "router/policy.h"
 
 static const char queue_refused[] =

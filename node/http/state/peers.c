@@ -1,7 +1,6 @@
 #include "node/http/state/peers.h"
 
 #include <pthread.h>
-#include <stdlib.h>
 
 #include "base/list.h"
 #include "base/mem.h"

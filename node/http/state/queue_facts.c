@@ -1,7 +1,5 @@
 #include "node/http/state/queue_facts.h"
 
-#include <stdlib.h>
-
 #include "base/mem.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/request/interruption.h"

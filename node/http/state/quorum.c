@@ -1,7 +1,5 @@
 #include "node/http/state/quorum.h"
 
-#include <stdio.h>
-#include <string.h>
 #include <time.h>
 
 #include "base/mem.h"

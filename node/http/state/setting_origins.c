@@ -1,7 +1,6 @@
 #include "node/http/state/setting_origins.h"
 
 #include "node/formats/json/json_amqp.h"
-#include "node/http/state/shards.h"
 #include "router/kafka_topic.h"
 #include "router/policy.h"
 

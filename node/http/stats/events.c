@@ -1,7 +1,5 @@
 #include "node/http/stats/events.h"
 
-#include <string.h>
-
 #include "base/check.h"
 #include "base/mem.h"
 

@@ -5,7 +5,6 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/stats/client_walk.h"
 #include "node/runtime/shard/exchange_lookup.h"
-#include "router/route.h"
 #include "router/vhost_objects.h"
 
 enum { KEY_SIZE = 16 + (2 * TOPOLOGY_NAME_MAX) };

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "base/memory_budget.h"
-#include "config/config.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/request/rows.h"
 #include "node/http/state/ends.h"

@@ -2,7 +2,6 @@
 
 #include "base/mem.h"
 #include "node/http/state/shards.h"
-#include "router/members.h"
 
 static void copy_ledgers(struct shard *s, void *arg)
 {

@@ -1,7 +1,6 @@
 #include "node/http/stats/process.h"
 
 #include <dirent.h>
-#include <stdio.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>

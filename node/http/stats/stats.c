@@ -1,7 +1,5 @@
 #include "node/http/stats/stats.h"
 
-#include <stdio.h>
-
 #include "node/formats/json/json_amqp.h"
 
 

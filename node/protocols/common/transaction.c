@@ -2,7 +2,6 @@
 
 #include "base/mem.h"
 #include "node/protocols/rules/object_budget.h"
-#include "node/queue/machine/transaction_command.h"
 
 static const char refused[] = "a queue refused a message because it is full, paused or deleted, or a cancellation came too late";
 

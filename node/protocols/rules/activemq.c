@@ -1,6 +1,5 @@
 #include "node/protocols/rules/activemq.h"
 
-#include "base/split.h"
 #include "node/formats/message/table.h"
 #include "router/jms.h"
 #include "router/members.h"

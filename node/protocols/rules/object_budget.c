@@ -1,7 +1,5 @@
 #include "node/protocols/rules/object_budget.h"
 
-#include <stdio.h>
-
 #include "base/mem.h"
 #include "base/u64.h"
 #include "node/access/auth/auth.h"

@@ -2,7 +2,6 @@
  * The settings of status checks come from the message's headers, then the exchange's arguments, then its policy. */
 #include "node/protocols/rules/publish_internal.h"
 #include "node/queue/machine/half_owner.h"
-#include "router/members.h"
 #include "router/policy.h"
 
 enum { DEFAULT_CHECK_AFTER_MS = 60000 };

@@ -7,7 +7,6 @@
 #include "node/protocols/rules/publish_internal.h"
 #include "node/queue/content/amqp10_content.h"
 #include "node/queue/machine/mqtt_command.h"
-#include "router/members.h"
 #include "router/route_limit.h"
 
 struct import {

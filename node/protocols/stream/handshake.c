@@ -1,6 +1,5 @@
 /* From the first frame to an open connection. */
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "node/formats/message/table.h"
 #include "node/protocols/common/advertised.h"

@@ -1,6 +1,4 @@
 /* SaslHandshake and SaslAuthenticate, at the start and with a new secret. node/protocols/rules/access.h decides. */
-#include <stdio.h>
-
 #include "node/protocols/stream/session_internal.h"
 
 /* The stream listener does not exchange challenges. */

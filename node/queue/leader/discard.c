@@ -4,7 +4,6 @@
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/offset_gaps.h"
-#include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/trace.h"
 #include "replication/group/lost.h"
 #include "replication/store/damage.h"

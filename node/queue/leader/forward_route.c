@@ -10,7 +10,6 @@
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/port/disk_credit.h"
-#include "router/members.h"
 #include "router/route_limit.h"
 
 enum { DECLARATION_RETRY_MS = 100 };

@@ -8,7 +8,6 @@
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/port/quota.h"
 #include "replication/store/damage.h"
-#include "router/members.h"
 
 enum { STALL_MAIL_VALID_MS = 3 * GROUP_IDLE_MS }; /* Even an idle node repeats its mail several times in this period. */
 

@@ -2,9 +2,7 @@
  * one read however many wait for it. */
 #include "base/u64.h"
 #include "node/queue/leader/reads.h"
-#include "node/queue/machine/log_command.h"
 #include "node/queue/machine/offset_gaps.h"
-#include "node/queue/machine/replay.h"
 #include "node/queue/machine/stream_visibility.h"
 
 enum {

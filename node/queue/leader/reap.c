@@ -4,7 +4,6 @@
 #include "node/queue/leader/discard.h"
 #include "node/queue/leader/leader_internal.h"
 #include "router/cluster_settings.h"
-#include "router/members.h"
 #include "router/queue_changes.h"
 #include "router/skipped_ids.h"
 

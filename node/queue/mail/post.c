@@ -4,7 +4,6 @@
 #include "base/log_format.h"
 
 #include <stdarg.h>
-#include <stdio.h>
 
 void broker_send_mail(struct broker *b, uint8_t node, struct mail *m)
 {

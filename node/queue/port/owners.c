@@ -3,7 +3,6 @@
  * owner can tell, once it has looked at its sockets; it is asked by MAIL_OWNER and answers with MAIL_OWNER_IS. An owner
  * on a node that is out of reach is waited for, too. */
 #include "node/queue/port/port_internal.h"
-#include "router/members.h"
 
 enum {
     OWNER_PATIENCE_MS = 5000, /* for a queue whose owner is gone, or cannot be asked */

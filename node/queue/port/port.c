@@ -10,7 +10,6 @@
 #include "node/queue/port/key_order.h"
 #include "node/queue/port/link_receipts.h"
 #include "node/queue/port/port_internal.h"
-#include "router/members.h"
 #include "router/site.h"
 
 enum { TAG_CAPACITY_MIN = 16 };

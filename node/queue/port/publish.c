@@ -2,7 +2,6 @@
 
 #include "base/mem.h"
 #include "node/queue/port/log_entry.h"
-#include "router/members.h"
 
 struct sharing {
     const struct route *route;

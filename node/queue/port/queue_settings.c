@@ -1,6 +1,5 @@
 /* What the machine of a queue is told of its arguments and policies. */
 #include "node/queue/port/port.h"
-#include "router/members.h"
 #include "router/migration_vhost.h"
 #include "router/policy.h"
 

@@ -1,7 +1,6 @@
 /* What a port does when its group reports departures: it waits for the topology, takes its consumers and deliveries over
  * in the new group, and has its commands rewritten. Afterwards it repeats the settlements of those deliveries there. */
 #include "base/bisect.h"
-#include "base/check.h"
 #include "base/u64.h"
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/port/delivery_budget.h"

@@ -4,7 +4,6 @@
 #include "replication/cluster/sweep.h"
 
 #include <stdarg.h>
-#include <stdio.h>
 
 struct engine *engine_create(const struct engine_params *params)
 {

@@ -3,7 +3,6 @@
  * All shards of a node share one disk, so a stall that one of them notices counts for all. The groups act on it in
  * replication/group/stall.c. */
 #include "node/runtime/engine/engine_internal.h"
-#include "router/members.h"
 
 enum {
     STALL_ELECTION_TIMEOUTS = 2, /* a disk that takes so long over one job is stalled */

@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "node/sites/links/shovel/progress.h"
 #include "router/json.h"
-#include "router/members.h"
 #include "router/shovel_sources.h"
 
 enum { NAME_IN_QUEUE_MAX = 200 /* A longer name of a shovel is left out of its queue's name. */ };

@@ -14,7 +14,6 @@
 #include "node/runtime/shard/spill_files.h"
 #include "node/sites/standby/standby.h"
 #include "replication/sys/fs.h"
-#include "router/members.h"
 
 enum {
     UNANSWERED_BYTES_MIN = 16 << 20,

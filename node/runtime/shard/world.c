@@ -12,7 +12,6 @@
 #include "base/check.h"
 #include "node/runtime/shard/client_memory.h"
 #include "node/sites/links/bridge/restored_links.h"
-#include "router/members.h"
 
 /* --- the world --- */
 

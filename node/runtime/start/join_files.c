@@ -1,6 +1,5 @@
 #include "node/runtime/start/join_files.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>

@@ -11,7 +11,6 @@
 #include "node/sites/backup/repair.h"
 #include "node/sites/backup/verify.h"
 #include "node/sites/backup/work_fs.h"
-#include "router/json.h"
 
 enum { OUTPUT_BUFFER_SIZE = 256 << 10 };
 

@@ -4,7 +4,6 @@
  * all its sockets; only what the session could not use yet (a part of a frame, or all of it while the session is
  * stalled) moves to the heap, and from NET_KEPT_MAX on nothing more is read. */
 #include <errno.h>
-#include <limits.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/ioctl.h>

@@ -1,7 +1,6 @@
 /* TLS on a socket: ciphertext is read onto the stack and decrypted onto the stack; what is sent is encrypted when the
  * kernel has taken what was encrypted before, so that the session's output stays the one that is counted. */
 #include <errno.h>
-#include <stdio.h>
 #include <sys/socket.h>
 
 #include "node/system/net/socket_internal.h"

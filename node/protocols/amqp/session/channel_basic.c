@@ -1,5 +1,4 @@
 /* basic.qos, consume, cancel, get and recover. */
-#include "node/formats/amqp/link_extension.h"
 #include "node/protocols/amqp/session/channel_internal.h"
 #include "node/protocols/rules/object_budget.h"
 

@@ -1,10 +1,8 @@
 /* Messages on their way to the client. */
 #include "base/hash.h"
-#include "node/formats/amqp/link_extension.h"
 #include "node/protocols/amqp/session/channel_internal.h"
 #include "node/queue/machine/effect.h"
 #include "router/cluster_identity.h"
-#include "router/members.h"
 
 static void answer_get(struct channel *ch, const struct session_delivery *d);
 static void record(struct channel *ch, const struct session_delivery *d, uint64_t tag, bool no_ack, uint16_t counts,

@@ -1,7 +1,6 @@
 /* Readers with a name (x-stream-reference): how far each has got. What is settled at the end of a turn is stored with the
  * log, as clients of the stream protocol do it. A place outlives its consumer until nothing of it is unacked. */
 #include "node/protocols/amqp/session/channel_internal.h"
-#include "router/members.h"
 
 struct log_place {
     struct list link; /* channel.log_places */

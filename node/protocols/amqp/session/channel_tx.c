@@ -6,7 +6,6 @@
 #include "node/protocols/amqp/session/channel_internal.h"
 #include "node/protocols/common/transaction_quota.h"
 #include "router/vhost_quota.h"
-#include "node/queue/machine/transaction_command.h"
 
 void channel_tx_select(struct channel *ch)
 {

@@ -6,7 +6,6 @@
 #include "node/protocols/rules/arguments.h"
 #include "node/queue/machine/credit.h"
 #include "node/queue/machine/effect.h"
-#include "node/queue/machine/fork_point.h"
 
 struct slice amqp10_consumer_tag(const struct amqp10_link *link)
 {

@@ -1,6 +1,4 @@
 /* A session: its beginning and end, its windows, and the way of its frames to their links. */
-#include "node/formats/amqp/link_extension.h"
-#include "node/formats/message/table.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/rules/link_claim.h"
 #include "router/jms.h"

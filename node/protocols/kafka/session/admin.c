@@ -2,7 +2,6 @@
 #include "node/protocols/kafka/session/admin.h"
 
 #include "node/protocols/kafka/session/core.h"
-#include "node/protocols/kafka/session/transaction.h"
 #include "router/kafka_config.h"
 
 static int16_t error_of(const struct kafka_session *s, const struct refusal *refusal)

@@ -3,7 +3,6 @@
 #include "base/map.h"
 #include "base/u64.h"
 #include "node/protocols/kafka/session/topic_id.h"
-#include "node/protocols/kafka/session/transaction.h"
 
 enum { LOOKUPS_PER_STEP = 256, REPEATS_MAX = 256 /* of partitions that a request has named already */ };
 

@@ -9,7 +9,6 @@
 #include "node/formats/message/table.h"
 #include "node/protocols/kafka/session/admin.h"
 #include "node/protocols/rules/super_stream.h"
-#include "router/members.h"
 #include "router/vhost_objects.h"
 
 #define AGE_ARGUMENT "x-max-age"

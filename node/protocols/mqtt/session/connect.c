@@ -6,7 +6,6 @@
 #include "node/protocols/mqtt/session/batch.h"
 #include "node/protocols/mqtt/session/copies.h"
 #include "node/protocols/rules/object_budget.h"
-#include "router/members.h"
 #include "router/replicas.h"
 #include "router/vhost_quota.h"
 

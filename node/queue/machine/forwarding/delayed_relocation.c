@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "node/queue/machine/core/relocation.h"
-#include "node/queue/machine/forwarding/delayed.h"
 #include "node/queue/machine/forwarding/spill.h"
 
 enum { COST_RUN = 20, COST_MESSAGE = 150 }; /* ns */

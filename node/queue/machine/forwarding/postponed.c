@@ -1,7 +1,6 @@
 /* Scheduled messages: those of delayed exchanges, and pending messages that wait for another attempt. */
 #include "base/heap.h"
 #include "node/queue/machine/core/largest.h"
-#include "node/queue/machine/dedup.h"
 #include "node/queue/machine/forwarding/awaited.h"
 #include "node/queue/machine/forwarding/private.h"
 #include "node/queue/machine/transaction_command.h"

@@ -1,6 +1,5 @@
 /* The archive's configuration, and what every node knows about its state. */
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/hash.h"
 #include "node/sites/archive/writer/archive_writer.h"

@@ -3,7 +3,6 @@
 #include "node/sites/links/client/uri.h"
 #include "router/cluster_identity.h"
 #include "router/link_owner.h"
-#include "router/site.h"
 
 enum remote_links restored_links_parse_setting(const char *value)
 {

@@ -1,6 +1,5 @@
 #include "node/sites/links/client/uri.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 

@@ -1,7 +1,6 @@
 /* Setting up an exchange link's upstream end, step by step. */
 #include "node/formats/message/table.h"
 #include "node/sites/links/federation/exchange_link_internal.h"
-#include "node/sites/links/federation/marks.h"
 
 struct slice exchange_link_upstream_property(const struct exchange_link *l, const char *name)
 {

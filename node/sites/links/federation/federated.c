@@ -1,8 +1,5 @@
 #include "node/sites/links/federation/federated.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-
 #include "base/hex.h"
 #include "base/mem.h"
 #include "router/json.h"

@@ -1,7 +1,6 @@
 #include "node/sites/links/federation/queue_link.h"
 
 #include "base/mem.h"
-#include "node/formats/amqp/frame.h"
 #include "node/formats/message/table.h"
 #include "node/sites/links/federation/exchange_link_internal.h"
 #include "node/sites/links/federation/marks.h"

@@ -1,10 +1,8 @@
 #include "node/sites/links/shovel/shovel.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "node/formats/amqp/frame.h"
 #include "node/formats/message/origin.h"
 #include "node/formats/message/table.h"
 #include "node/sites/links/bridge/headers.h"
