@@ -117,17 +117,22 @@ void member_poll_start(struct member_poll *poll, struct inquiries *inquiries)
         inquiry_send(inquiries, poll->calls[i].address, slice_of(request, sizeof request), on_reply, &poll->calls[i]);
 }
 
+struct inquiries_params node_inquiry_params(const struct node_settings *s, uv_loop_t *loop)
+{
+    return (struct inquiries_params){.loop = loop,
+                                     .secret = slice_of(s->secret, s->secret_size),
+                                     .old_secret = s->old_secret,
+                                     .tls_listener = s->link_listener_tls,
+                                     .tls_dialler = s->link_dialler_tls,
+                                     .encryption = s->link_encryption,
+                                     .address = s->cluster_address};
+}
+
 void member_poll_run(struct member_poll *poll, const struct node_settings *settings)
 {
     uv_loop_t loop;
     if (!poll->count || !settings->cluster_listen || !settings->secret_size || uv_loop_init(&loop)) return;
-    struct inquiries_params params = {.loop = &loop,
-                                      .secret = slice_of(settings->secret, settings->secret_size),
-                                      .old_secret = settings->old_secret,
-                                      .tls_listener = settings->link_listener_tls,
-                                      .tls_dialler = settings->link_dialler_tls,
-                                      .encryption = settings->link_encryption,
-                                      .address = settings->cluster_address};
+    struct inquiries_params params = node_inquiry_params(settings, &loop);
     struct inquiries *inquiries = inquiries_open(&params);
     member_poll_start(poll, inquiries);
     while (poll->open_calls) uv_run(&loop, UV_RUN_ONCE);

@@ -33,6 +33,9 @@ bool statement_board_answer(struct statement_board *board, struct tokens *tokens
 
 /* --- asking --- */
 
+/* Returns what a node needs to send inquiries. It borrows from `s`. */
+struct inquiries_params node_inquiry_params(const struct node_settings *s, struct uv_loop_s *loop);
+
 enum { MEMBER_POLL_CALLS_MAX = 3 * MEMBERS_MAX };
 
 /* One request to each of several addresses. Zero it, and set the first two fields. */

@@ -168,16 +168,10 @@ void membership_take_inquiry(struct shard *s, int fd, struct slice hello)
         close(fd);
         return;
     }
-    struct inquiries_params params = {.loop = &s->loop,
-                                      .secret = slice_of(settings->secret, settings->secret_size),
-                                      .old_secret = settings->old_secret,
-                                      .tls_listener = settings->link_listener_tls,
-                                      .tls_dialler = settings->link_dialler_tls,
-                                      .encryption = settings->link_encryption,
-                                      .address = settings->cluster_address,
-                                      .self = s,
-                                      .asked = on_asked,
-                                      .refused = on_refused};
+    struct inquiries_params params = node_inquiry_params(settings, &s->loop);
+    params.self = s;
+    params.asked = on_asked;
+    params.refused = on_refused;
     if (!s->inquiries) s->inquiries = inquiries_open(&params);
     inquiry_accept(s->inquiries, fd, hello);
 }

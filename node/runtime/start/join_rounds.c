@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/u64.h"
+#include "node/runtime/shard/member_poll.h"
 #include "node/runtime/start/ports.h"
 #include "node/runtime/start/resume.h"
 #include "node/runtime/start/service.h"
@@ -57,17 +58,6 @@ struct rounds {
 uint64_t join_now_ms(void)
 {
     return uv_hrtime() / 1000000;
-}
-
-struct inquiries_params join_inquiry_params(const struct node_settings *s, uv_loop_t *loop)
-{
-    return (struct inquiries_params){.loop = loop,
-                                     .secret = slice_of(s->secret, s->secret_size),
-                                     .old_secret = s->old_secret,
-                                     .tls_listener = s->link_listener_tls,
-                                     .tls_dialler = s->link_dialler_tls,
-                                     .encryption = s->link_encryption,
-                                     .address = s->cluster_address};
 }
 
 static void close_loop(uv_loop_t *loop)
@@ -227,7 +217,7 @@ int join_rounds_run(const struct join_params *params, struct applicant *applican
     *r = (struct rounds){
         .params = params, .applicant = applicant, .waiting = waiting, .cause = cause, .began_ms = join_now_ms()};
     CHECK(uv_loop_init(&r->loop) == 0);
-    struct inquiries_params inquiries = join_inquiry_params(params->settings, &r->loop);
+    struct inquiries_params inquiries = node_inquiry_params(params->settings, &r->loop);
     inquiries.address = r->address;
     inquiries.self = r;
     inquiries.asked = on_asked;
@@ -281,7 +271,7 @@ int join_ask(const struct node_settings *s, const char *address, const struct ad
     struct single single = {.reply = reply};
     struct buf bytes = {0};
     CHECK(uv_loop_init(&loop) == 0);
-    struct inquiries_params params = join_inquiry_params(s, &loop);
+    struct inquiries_params params = node_inquiry_params(s, &loop);
     struct inquiries *inquiries = inquiries_open(&params);
     admission_request_encode(request, &bytes);
     inquiry_send(inquiries, address, buf_slice(&bytes), on_single_result, &single);

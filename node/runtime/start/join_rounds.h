@@ -24,9 +24,6 @@ int join_rounds_run(const struct join_params *params, struct applicant *applican
 int join_ask(const struct node_settings *s, const char *address, const struct admission_request *request,
              struct admission_reply *reply, struct err *err);
 
-/* Returns what a node that is not running needs to send inquiries. It borrows from `s`. */
-struct inquiries_params join_inquiry_params(const struct node_settings *s, struct uv_loop_s *loop);
-
 /* A monotonic clock that needs no event loop. */
 uint64_t join_now_ms(void);
 

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "node/cluster/control/leader_inquiry.h"
 #include "node/runtime/shard/copied_data.h"
+#include "node/runtime/shard/member_poll.h"
 #include "node/runtime/start/join_rounds.h"
 
 /* After this node has stopped, the others need time to elect a leader, or to notice that they have no majority. */
@@ -39,7 +40,7 @@ static struct round *round_create(const struct node_settings *s)
     uv_loop_t loop;
     struct buf request = {0};
     CHECK(uv_loop_init(&loop) == 0);
-    struct inquiries_params params = join_inquiry_params(s, &loop);
+    struct inquiries_params params = node_inquiry_params(s, &loop);
     struct inquiries *inquiries = inquiries_open(&params);
     leader_inquiry_encode(r->roster.cluster, &request);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
