@@ -230,10 +230,7 @@ void api_effective_config(struct request *r, struct answer *a)
     json_t *found = configuration_of_question(r->http, slice_str(name));
     if (!found) {
         json_t *question = json_sprintf("configuration\n%s", name);
-        json_t *answers = question ? peers_ask(r->http->peers, json_string_value(question)) : NULL;
-        for (size_t i = 0; i < json_array_size(answers) && !found; i++)
-            if (json_is_object(json_array_get(answers, i))) found = json_incref(json_array_get(answers, i));
-        json_decref(answers);
+        found = question ? peers_ask_for_object(r->http->peers, json_string_value(question)) : NULL;
         json_decref(question);
     }
     if (found) answer_json(a, found);

@@ -51,12 +51,8 @@ void question_encode(struct buf *line, const char *what, const json_t *question)
 json_t *ask_other_nodes(struct http *h, const char *what, const json_t *question)
 {
     struct buf line = {0};
-    json_t *answer = NULL;
     question_encode(&line, what, question);
-    json_t *answers = peers_ask(h->peers, (const char *)line.data);
-    for (size_t i = 0; i < json_array_size(answers) && !answer; i++)
-        if (json_is_object(json_array_get(answers, i))) answer = json_incref(json_array_get(answers, i));
-    json_decref(answers);
+    json_t *answer = peers_ask_for_object(h->peers, (const char *)line.data);
     buf_close(&line);
     return answer;
 }

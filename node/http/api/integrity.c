@@ -66,15 +66,11 @@ json_t *integrity_of_question(struct http *h, struct slice name, bool starts_pas
 static json_t *ask_peers(struct http *h, struct slice name, bool starts_pass)
 {
     struct buf question = {0};
-    json_t *found = NULL;
     if (memchr(name.data, 0, name.size)) return NULL;
     buf_printf(&question, "%s\n%.*s", starts_pass ? "start scrub" : "integrity", (int)name.size,
                (const char *)name.data);
     buf_put_u8(&question, 0);
-    json_t *answers = peers_ask(h->peers, (const char *)question.data);
-    for (size_t i = 0; i < json_array_size(answers) && !found; i++)
-        if (json_is_object(json_array_get(answers, i))) found = json_incref(json_array_get(answers, i));
-    json_decref(answers);
+    json_t *found = peers_ask_for_object(h->peers, (const char *)question.data);
     buf_close(&question);
     return found;
 }

@@ -195,6 +195,15 @@ static json_t *joined(json_t *own, json_t *answers)
     return own;
 }
 
+json_t *peers_ask_for_object(struct peers *p, const char *question)
+{
+    json_t *answers = peers_ask(p, question), *found = NULL;
+    for (size_t i = 0; i < json_array_size(answers) && !found; i++)
+        if (json_is_object(json_array_get(answers, i))) found = json_incref(json_array_get(answers, i));
+    json_decref(answers);
+    return found;
+}
+
 json_t *peers_list(struct peers *p, json_t *own, const char *question)
 {
     return joined(own, peers_ask(p, question));

@@ -37,6 +37,8 @@ json_t *peers_ask(struct peers *p, const char *question);
 json_t *peers_ask_within(struct peers *p, const char *question, unsigned timeout_ms);
 /* The same for questions whose answer is a list: this node's own list and all others', as one. Moves `own`. */
 json_t *peers_list(struct peers *p, json_t *own, const char *question);
+/* Returns the first answer that is an object, as a new reference, or NULL. */
+json_t *peers_ask_for_object(struct peers *p, const char *question);
 
 /* Like peers_ask(), and the request's view goes along. */
 json_t *peers_ask_view(struct request *r, const char *question);

@@ -290,10 +290,7 @@ json_t *memory_survey_of_node(struct http *h, struct slice name)
     struct buf question = {0};
     buf_printf(&question, "memory\n%.*s", SLICE_ARG(name));
     buf_put_u8(&question, 0);
-    json_t *replies = peers_ask(h->peers, (const char *)question.data);
-    for (size_t i = 0; i < json_array_size(replies) && !found; i++)
-        if (json_is_object(json_array_get(replies, i))) found = json_incref(json_array_get(replies, i));
-    json_decref(replies);
+    found = peers_ask_for_object(h->peers, (const char *)question.data);
     buf_close(&question);
     return found;
 }
