@@ -17,9 +17,6 @@ import work_queues
 
 Figures = typing.Iterator[dict[str, typing.Any]]
 STOLEN_MAX = 3.0    # percent of the processors' time
-# What --only page stands for: the generated tables of docs/reference/performance.md.
-PAGE = ["throughput", "latency", "scattered", "memory-idle", "memory-backlog", "memory-load", "pause", "workers", "spread",
-        "large-1048576", "tls", "haproxy", "connections", "slow-cluster"]
 
 
 def attempt(bench: typing.Any, measure: typing.Callable[..., dict[str, typing.Any]], *arguments: typing.Any) -> Figures:
@@ -38,7 +35,7 @@ class Plan:
     """What was asked for."""
 
     def __init__(self, only: list[str], seconds: float, kills: int, tries: int) -> None:
-        self.only, self.seconds, self.kills, self.tries = only + PAGE * ("page" in only), seconds, kills, tries
+        self.only, self.seconds, self.kills, self.tries = only, seconds, kills, tries
         self.follower_sync_ms = conditions.FOLLOWER_SYNC_MS
         self.network: delays.Network | None = None
         self.stolen: list[float] = []   # percent, for each measure of speed that counts
@@ -150,7 +147,7 @@ class Plan:
     def of_spread(self, bench: typing.Any) -> Figures:
         """Measures only Warren, because RabbitMQ needs minutes to declare 5,000 quorum queues."""
         for shape in ratios.SPREAD_SHAPES:
-            if self.wants(shape):
+            if self.wants(f"{shape}-1"):
                 yield from self.speed(bench, many_queues.spread, bench, shape, self.seconds)
 
     def of_jetstream(self, bench: typing.Any) -> Figures:

@@ -1,7 +1,6 @@
-"""Writes the tables of docs/reference/performance.md and the README's headline figures from a run of tests/bench/run.
+"""Writes all figures of docs/reference/performance.md and of the README from the output of tests/bench/page.
 
-A run may measure only some of the tables. The others stay as they are, and each table names its own command and hardware.
-If a run fills all tables, they are named once, between the markers called "run".
+Each function in TABLES fills the markers of that name. A row whose step lacks a figure is left out, so no older figure remains.
 """
 
 from __future__ import annotations
@@ -11,26 +10,21 @@ import pathlib
 import re
 import statistics
 import sys
-from collections.abc import Callable
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "tests" / "bench"))
 import figures  # noqa: E402
+import page_steps  # noqa: E402
 import ratios  # noqa: E402
 from wrap import wrap  # noqa: E402
 
-Bench = dict[str, Any]  # what tests/bench/run --json writes
+Rows = Iterator[list[str]]  # The first row has the headings.
+PAGES = (ROOT / "docs" / "reference" / "performance.md", ROOT / "README.md")
 SYSTEMS = {"warren": "Warren", "rabbitmq": "RabbitMQ"}
-END = "<!-- end of figures -->\n"
+BLOCK = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- end of figures -->\n)", re.DOTALL)
 ABSENT = "not measured"
 NOISY = 5   # percent of CPU time taken by the host, from which the page mentions it
-
-
-def samples(bench: Bench, system: str, key: str) -> list[Any]:
-    """Returns every value of one measurement: one for each round, or one for each failover."""
-    values = [results[key] for results in bench["results"].get(system, []) if key in results]
-    return [one for value in values for one in (value if isinstance(value, list) else [value])]
 
 
 def rounded(value: float) -> str:
@@ -39,166 +33,196 @@ def rounded(value: float) -> str:
     return f"{short:,.0f}" if short >= 10 else f"{short:g}" if short < 1 else f"{short:.1f}"
 
 
-def median(bench: Bench, system: str, key: str) -> str:
-    """Formats the median of a measurement."""
-    values = samples(bench, system, key)
-    return rounded(statistics.median(values)) if values else ABSENT
+class Run:
+    """The output of tests/bench/page. A figure's source is a broker of tests/bench/run, or else the name of its step."""
+
+    def __init__(self, folder: pathlib.Path) -> None:
+        """Raises ValueError unless the folder has the output of exactly one build."""
+        logs = {step: folder / f"{step.name}.txt" for step in page_steps.STEPS}
+        self.gaps = [f"{step.name}: {gap}" for step, log in logs.items() for gap in step.gaps(log)]
+        logs = {step: log for step, log in logs.items() if log.exists()}
+        builds = {log.read_text(encoding="utf-8", errors="replace").partition("\n")[0] for log in logs.values()}
+        benches = [json.loads(path.read_text(encoding="utf-8")) for log in logs.values() if (path := log.with_suffix(".json")).exists()]
+        if len(builds) > 1:
+            raise ValueError(f"the steps in {folder} are from different runs: {'; '.join(sorted(builds))}")
+        if not benches:
+            raise ValueError(f"{folder} has no results of tests/bench/page")
+        self.build = re.sub(r", level \d+", "", builds.pop()).replace("warrend", "Warren")
+        self.machine = benches[0]["machine"]
+        self.stolen = max((percent for bench in benches for percent in bench["stolen"]), default=0)
+        self.rounds = {step.name: [{title: figure.value for title, figure in step.read(log).items()}] for step, log in logs.items()}
+        for system in figures.TITLES:
+            self.rounds[system] = [one for bench in benches for one in bench["results"].get(system, [])]
+
+    def samples(self, source: str, key: str) -> list[float]:
+        """Returns every value of one measurement: one for each round, or one for each failover."""
+        values = [found[key] for found in self.rounds.get(source, []) if key in found]
+        return [one for value in values for one in (value if isinstance(value, list) else [value])]
+
+    def figure(self, source: str, key: str, summary: Callable[[list[float]], float] = statistics.median) -> str:
+        """Formats the median of a measurement, or another summary."""
+        values = self.samples(source, key)
+        return rounded(summary(values)) if values else ABSENT
+
+    def with_range(self, source: str, key: str) -> str:
+        """Formats the median of a measurement. If it has several values, the lowest and the highest follow."""
+        extremes = f" ({self.figure(source, key, min)} to {self.figure(source, key, max)})"
+        return self.figure(source, key) + (extremes if len(self.samples(source, key)) > 1 else "")
+
+    def ratio(self, source: str, key: str, reference: str) -> str:
+        """Formats the ratio of two medians."""
+        values, references = self.samples(source, key), self.samples(source, reference)
+        return f"{statistics.median(values) / statistics.median(references):.2f}" if values and any(references) else ABSENT
+
+    def version(self, system: str) -> str:
+        """Returns the name and the version of another broker."""
+        return next((f"{figures.TITLES[system].split(',')[0]} {found['version'].split()[-1]}" for found in self.rounds[system]), ABSENT)
 
 
-def median_and_range(bench: Bench, system: str, key: str) -> str:
-    """Formats the median of a measurement with its lowest and highest value."""
-    values = samples(bench, system, key)
-    return f"{median(bench, system, key)} ({rounded(min(values))} to {rounded(max(values))})" if values else ABSENT
+def throughput_rows(run: Run) -> Rows:
+    """Yields the throughput of all brokers."""
+    yield ["Queues", "Message size", *figures.TITLES.values()]
+    for queues, size in page_steps.THROUGHPUTS:
+        yield [str(queues), f"{size} bytes" if size < 1024 else f"{size // 1024} KiB",
+               *(run.with_range(system, f"throughput-{queues}q-{size}") for system in figures.TITLES)]
 
 
-def pause_p99(bench: Bench, system: str) -> str:
-    """Formats the 99th percentile of the pauses in all failovers."""
-    return rounded(figures.percentile(samples(bench, system, "pauses"), 99))
-
-
-def throughput_rows(bench: Bench) -> list[list[str]]:
-    """Returns the throughput table, with its headings. A run with --baseline adds a column for that version."""
-    older = [f"Warren {version.split()[1]}" for version in samples(bench, "warren", "baseline-version")[:1]]
-    rows = [["Queues", "Message size", *figures.TITLES.values(), *older]]
-    for queues in (1, 8):
-        for size, label in ((128, "128 bytes"), (1024, "1 KiB"), (16384, "16 KiB")):
-            key = f"throughput-{queues}q-{size}"
-            rows.append([str(queues), label, *(median_and_range(bench, system, key) for system in figures.TITLES),
-                         *(median_and_range(bench, "warren", f"baseline-{key}") for _ in older)])
-    return rows
-
-
-def latency_rows(bench: Bench) -> list[list[str]]:
-    """Returns the latency table, with its headings."""
-    rows = [["Measurement", *(f"{title} {name} (ms)" for title in SYSTEMS.values() for name in ("median", "p99"))]]
+def latency_rows(run: Run) -> Rows:
+    """Yields the latencies."""
+    yield ["Measurement", *(f"{title} {name} (ms)" for title in SYSTEMS.values() for name in ("median", "p99"))]
     for key, label in (("latency", "Publish to confirm, 1 queue"), ("latency-end-to-end", "Publish to delivery, 1 queue"),
                        ("scattered", "Publish to confirm, 20 queues"),
                        ("slow-cluster", "Publish to confirm, 1 queue, slow disks and network")):
-        rows.append([label, *(median(bench, system, f"{key}-{name}") for system in SYSTEMS for name in ("p50", "p99"))])
-    rows.append(["The system calls alone, without a broker", *(median(bench, "warren", f"floor-{name}") for name in ("p50", "p99")),
-                 "-", "-"])
-    return rows
+        yield [label, *(run.figure(system, f"{key}-{name}") for system in SYSTEMS for name in ("p50", "p99"))]
+    yield ["The system calls alone, without a broker", *(run.figure("warren", f"floor-{name}") for name in ("p50", "p99")), "-", "-"]
 
 
-def spread_rows(bench: Bench) -> list[list[str]]:
-    """Returns the table of many queues, with its headings."""
-    return [["Queues", "Consumers", "Warren (messages/s)", "Relative to one queue"],
-            *([f"{queues:,}", str(consumers), median_and_range(bench, "warren", f"{shape}-{queues}"),
-               median(bench, "warren", f"{shape}-{queues}-to-one")]
-              for shape, (_, consumers, _) in ratios.SPREAD_SHAPES.items() for queues in ratios.SPREADS)]
+def spread_rows(run: Run) -> Rows:
+    """Yields the throughput with many queues."""
+    yield ["Queues", "Warren (messages/s)", "Relative to one queue"]
+    for queues in ratios.SPREADS:
+        yield [f"{queues:,}", run.with_range("warren", f"spread-{queues}"), run.ratio("warren", f"spread-{queues}", "spread-1")]
 
 
-def conditions_rows(bench: Bench) -> list[list[str]]:
-    """Returns the table of everyday conditions, with its headings."""
-    cases = (("tls", "TLS, 8 queues, 1 KiB"), ("haproxy", "Through HAProxy, 8 queues, 1 KiB"),
-             ("slow-cluster", "Slow disks and network, 8 queues, 1 KiB"),
-             ("connections", "A new connection for each message, 20 publishers, 128 bytes"),
-             ("throughput-1q-1048576", "Messages of 1 MiB, 1 queue"),
-             ("workers-1", "One worker with prefetch 1"), ("workers-20", "20 workers with prefetch 1"))
-    return [["Condition", *(f"{title} (messages/s)" for title in SYSTEMS.values())],
-            *([label, *(median_and_range(bench, system, key) for system in SYSTEMS)] for key, label in cases)]
+def conditions_rows(run: Run) -> Rows:
+    """Yields the throughput under everyday conditions."""
+    yield ["Workload", *(f"{title} (messages/s)" for title in SYSTEMS.values())]
+    for key, label in (("tls", "TLS, 8 queues, 1 KiB"), ("haproxy", "Through HAProxy, 8 queues, 1 KiB"),
+                       ("slow-cluster", "Slow disks and network, 8 queues, 1 KiB"),
+                       ("connections", "A new connection for each message, 20 publishers, 128 bytes"),
+                       ("throughput-1q-1048576", "Messages of 1 MiB, 1 queue"),
+                       ("workers-1", "One worker with prefetch 1"), ("workers-20", "20 workers with prefetch 1")):
+        yield [label, *(run.with_range(system, key) for system in SYSTEMS)]
 
 
-def failover_rows(bench: Bench) -> list[list[str]]:
-    """Returns the failover table, with its headings."""
-    return [["Broker", "Failovers measured", "Median pause (ms)", "p99 pause (ms)"],
-            *([title, str(len(samples(bench, system, "pauses"))), median(bench, system, "pauses"), pause_p99(bench, system)]
-              for system, title in SYSTEMS.items())]
+def failover_rows(run: Run) -> Rows:
+    """Yields the pauses after kill -9."""
+    yield ["Broker", "Failovers", "Median pause (ms)", "Longest pause (ms)"]
+    for system, title in SYSTEMS.items():
+        yield [title, str(len(run.samples(system, "pauses"))), run.figure(system, "pauses"), run.figure(system, "pauses", max)]
 
 
-def memory_rows(bench: Bench) -> list[list[str]]:
-    """Returns the memory table, with its headings."""
-    states = (("memory-idle", "Idle"), ("memory-backlog", "200,000 queued messages of 128 bytes"),
-              ("memory-load", "Full load on 8 queues, messages of 1 KiB"))
-    return [["State", *(f"{title} (MB)" for title in SYSTEMS.values())],
-            *([label, *(median_and_range(bench, system, key) for system in SYSTEMS)] for key, label in states)]
+def sickness_rows(run: Run) -> Rows:
+    """Yields the pauses beside a sick leader."""
+    yield ["Fault", "Longest pause (ms)", "Confirmed messages lost"]
+    for fault in page_steps.SICKNESSES:
+        yield [f"`{fault}`", run.figure("sickness", f"{fault} (ms)"), run.figure("sickness", f"{fault}, lost").removesuffix(".0")]
 
 
-class Table(NamedTuple):
-    """One table of the performance page, and its row in the README."""
-    name: str
-    key: str    # A run that has this measurement has the table.
-    rows: Callable[[Bench], list[list[str]]]
-    headline: str = ""      # the first words of the README's row
-    headline_cell: Callable[[Bench, str], str] | None = None
-    systems: tuple[str, ...] = tuple(SYSTEMS)   # that must have the measurement
+def memory_rows(run: Run) -> Rows:
+    """Yields the memory of three nodes."""
+    yield ["State", *(f"{title} (MB)" for title in SYSTEMS.values())]
+    for key, label in (("memory-idle", "Idle"), ("memory-backlog", "200,000 queued messages of 128 bytes"),
+                       ("memory-load", "Full load on 8 queues, messages of 1 KiB")):
+        yield [label, *(run.with_range(system, key) for system in SYSTEMS)]
 
 
-TABLES = (
-    Table("throughput", "throughput-1q-128", throughput_rows, "Throughput",
-          lambda bench, system: f"{median(bench, system, 'throughput-1q-128')} messages/s"),
-    Table("latency", "latency-p50", latency_rows, "Confirm latency",
-          lambda bench, system: f"{median(bench, system, 'latency-p50')} ms / {median(bench, system, 'latency-p99')} ms"),
-    Table("spread", "spread-1", spread_rows, systems=("warren",)),
-    Table("conditions", "tls", conditions_rows),
-    Table("failover", "pauses", failover_rows, "Pause",
-          lambda bench, system: f"{median(bench, system, 'pauses')} ms / {pause_p99(bench, system)} ms"),
-    Table("memory", "memory-idle", memory_rows),
-)
+def rates_rows(run: Run) -> Rows:
+    """Yields the rates of features and protocols, each beside the rate without it."""
+    def row(label: str, step: str, key: str, reference: str, title: str) -> list[str]:
+        return [label, run.figure(step, key), f"{run.ratio(step, key, reference)} of {title}", f"`{step}`"]
+
+    yield ["Workload", "Messages/s", "Relative speed", "Step"]
+    for step, feature in (("fair", "1,000 fair keys"), ("selectors", "Ten consumers with selectors")):
+        for load, label in (("flowing", "while publishing"), ("backlog", "draining a backlog")):
+            yield row(f"{feature}, {label}", step, f"{load} (messages/s)", f"{load}, plain", "a plain queue")
+    for size, label in ((128, "128 bytes"), (1024, "1 KiB")):
+        yield row(f"Kafka (librdkafka), one producer and one consumer, {label}", "kafka",
+                  *(f"{client}, {size} bytes (messages/s)" for client in ("Kafka", "Stream")), "the stream protocol")
+    usual, *others = page_steps.PROTOCOLS
+    for name in others:
+        yield row(f"{name}, three publishers and no consumer", "protocols", f"{name} (messages/s)", f"{usual} (messages/s)", usual)
 
 
-def markdown(bench: Bench, table: Table) -> str:
-    """Returns a table."""
-    head, *rows = table.rows(bench)
-    return "".join(f"| {' | '.join(cells)} |\n" for cells in (head, ["---"] * len(head), *rows))
+def operations_rows(run: Run) -> Rows:
+    """Yields the figures of backups and of distant sites."""
+    yield ["Measurement", "Result", "Step"]
+    for step, label, result in (
+            ("empty", "Disk space of an empty node", "{Disk space (MiB)} MiB"),
+            ("backup", "Backup of one node with {size (MiB)} MiB, including its verification",
+             "{Backup (MiB/s)} MiB/s, or {Backup, relative} of the speed of copying the files"),
+            ("backup", "Restore of that backup, including its verification",
+             "{Restore (MiB/s)} MiB/s, or {Restore, relative} of the speed of copying the files"),
+            ("archive-restore", "Restore of one queue from a day's archive (86,400 otherwise empty batches) in a store 30 ms away",
+             "{Restore (s)} s"),
+            ("standby", "A standby 50 ms away: highest recovery point at 20,000 messages/s", "{Highest RPO (ms)} ms"),
+            ("standby", "A standby 50 ms away: longest pause in two switchovers", "{Longest pause (ms)} ms"),
+            ("zones", "Three zones 10 ms apart: median confirm latency",
+             "{Confirm in the leader's zone (ms)} ms in the leader's zone, and {Confirm in another zone (ms)} ms in another"),
+            ("zones", "Three zones 10 ms apart: pause when the leaders' zone is cut off", "{Pause (ms)} ms"),
+            ("distance", "A shovel over a round trip of 80 ms",
+             "{push (messages/s)} messages/s if it runs at the source, and {pull (messages/s)} at the destination")):
+        found = {title: run.figure(step, title) for title in re.findall(r"\{(.*?)\}", label + result)}
+        yield [label.format_map(found), result.format_map(found), f"`{step}`"]
 
 
-def source(bench: Bench) -> str:
-    """Returns the command, hardware and versions of a run."""
-    stolen = max(bench["stolen"], default=0)
-    noise = f" The virtual machine's host took up to {stolen:.0f}% of the CPU time, which widens the spread." if stolen >= NOISY else ""
-    versions = re.sub(r", level \d+", "", figures.programs(bench["results"]))
-    return (f"Runs: {bench['rounds']}. Hardware: {bench['machine']}. Versions: {versions}.{noise}\n\n"
-            f"```console\n$ {bench['command']}\n```\n")
+def headline_rows(run: Run) -> Rows:
+    """Yields the README's table."""
+    runs, failovers = (min(len(run.samples(system, key)) for system in SYSTEMS) for key in ("throughput-1q-128", "pauses"))
+    yield ["Three nodes on one machine with two cores", "Warren", f"{run.version('rabbitmq')}, quorum queues"]
+    yield [f"Throughput of one queue, 128-byte messages, median of {runs} runs",
+           *(f"{run.figure(system, 'throughput-1q-128')} messages/s" for system in SYSTEMS)]
+    yield ["Confirm latency at 2,000 messages/s, median / p99",
+           *(f"{run.figure(system, 'latency-p50')} ms / {run.figure(system, 'latency-p99')} ms" for system in SYSTEMS)]
+    yield [f"Pause after `kill -9` of a leader, median / longest of {failovers} failovers",
+           *(f"{run.figure(system, 'pauses')} ms / {run.figure(system, 'pauses', max)} ms" for system in SYSTEMS)]
 
 
-def replace_table(page: str, name: str, text: str) -> str:
-    """Returns the page with `text` between the markers of the named table."""
-    before, mark, rest = page.partition(f"<!-- figures: {name} -->\n")
-    if not mark or END not in rest:
-        raise ValueError(f"the performance page has no markers for the {name} table")
-    return f"{before}{mark}\n{text}\n{END}{rest.partition(END)[2]}"
+TABLES = {"throughput": throughput_rows, "latency": latency_rows, "spread": spread_rows, "conditions": conditions_rows,
+          "failover": failover_rows, "sickness": sickness_rows, "memory": memory_rows, "rates": rates_rows,
+          "operations": operations_rows, "headlines": headline_rows}
 
 
-def replace_headline(page: str, bench: Bench, table: Table, cells: list[str]) -> str:
-    """Returns the README with the table's row renewed, including its number of runs and the version of RabbitMQ above it."""
-    def row(match: re.Match[str]) -> str:
-        label = re.sub(r"\d+(?= runs| failovers)", str(len(samples(bench, "warren", table.key))), match[1])
-        return f"{label} {' | '.join(cells)} |"
-
-    page, count = re.subn(rf"(?m)^(\| {table.headline}[^|]*\|) .* \|$", row, page)
-    if count != 1:
-        raise ValueError(f"the README has no row that starts with '{table.headline}'")
-    version = bench["results"]["rabbitmq"][0]["version"].split()[-1]
-    return re.sub(r"(?<=\| RabbitMQ )\S+(?=, quorum queues \|)", version, page)
+def markdown(rows: Rows) -> str:
+    """Returns a table without the rows that lack a figure."""
+    head, *body = rows
+    body = [cells for cells in body if not any(ABSENT in cell for cell in cells)]
+    if not body:
+        return "This run did not include these measurements.\n"
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in (head, ["---"] * len(head), *body))
 
 
-def gaps(bench: Bench) -> list[str]:
-    """Returns what is missing from some rounds, and would make a median stand for fewer runs than the page says."""
-    return bench["failed"] + [f"{system}: {key} is missing from a round" for system in figures.TITLES for key, *_ in figures.ROWS
-                              if 0 < len(samples(bench, system, key)) < bench["rounds"]]
+def source(run: Run) -> str:
+    """Returns the paragraph on the commit, the versions and the hardware."""
+    others = " and ".join(version for system in ("rabbitmq", "nats") if (version := run.version(system)) != ABSENT)
+    noise = f" The virtual machine's host took up to {run.stolen:.0f}% of the CPU time, which widens the spread."
+    return wrap(f"All figures are from one run of `tests/bench/page` with {run.build}{others and f', beside {others}'}. "
+                f"Hardware: {run.machine}.{noise if run.stolen >= NOISY else ''}")
 
 
-def updated(bench: Bench, page: str, front: str) -> tuple[str, str]:
-    """Returns the performance page and the README with a run's figures. Raises ValueError if the run fills no table."""
-    tables = [table for table in TABLES if all(samples(bench, system, table.key) for system in table.systems)]
-    if not tables:
-        raise ValueError("the run has no table's measurements for both Warren and RabbitMQ")
-    complete = len(tables) == len(TABLES)
-    if complete:
-        page = replace_table(page, "run", f"Tables that name no command of their own come from the command below. {source(bench)}")
-    for table in tables:
-        page = replace_table(page, table.name, markdown(bench, table) + ("" if complete else f"\n{source(bench)}"))
-        if table.headline_cell:
-            front = replace_headline(front, bench, table, [table.headline_cell(bench, system) for system in SYSTEMS])
-    return wrap(page), front
+def updated(run: Run, page: str) -> str:
+    """Returns a page with the run's figures between all its markers."""
+    def block(match: re.Match[str]) -> str:
+        begin, name, end = match.groups()
+        return f"{begin}\n{source(run) if name == 'run' else markdown(TABLES[name](run))}\n{end}"
+
+    return BLOCK.sub(block, page)
 
 
-def write(measured: pathlib.Path) -> None:
-    """Updates both pages from the JSON file of a benchmark run."""
-    bench = json.loads(measured.read_text(encoding="utf-8"))
-    for gap in gaps(bench):
+def write(folder: pathlib.Path) -> None:
+    """Updates both pages from the output of tests/bench/page. Raises ValueError as Run does."""
+    run = Run(folder)
+    for gap in run.gaps:
         print(f"warning: {gap}", file=sys.stderr)
-    paths = ROOT / "docs" / "reference" / "performance.md", ROOT / "README.md"
-    for path, text in zip(paths, updated(bench, *(path.read_text(encoding="utf-8") for path in paths))):
-        path.write_text(text, encoding="utf-8")
+    for path in PAGES:
+        path.write_text(updated(run, path.read_text(encoding="utf-8")), encoding="utf-8")

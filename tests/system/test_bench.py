@@ -17,6 +17,7 @@ sys.path += [str(ROOT / "tests" / "bench"), str(ROOT / "tests" / "manual")]
 import billion
 import conditions
 import figures
+import page_steps
 import ratios
 import speed
 import work_queues
@@ -107,21 +108,39 @@ def test_arithmetic():
     assert 10e9 <= free < 10.1e9, f"{free} bytes are left on a small disk"
 
 
-def test_one_run_fills_the_manual():
-    """One run fills every generated table and the README, and its command is named once"""
+def test_one_run_fills_the_manual(tmp_path):
+    """One run replaces every figure of the page and the README, a missing figure drops its row, and two builds are not mixed"""
+    def write_log(step, output, commit="abc123"):
+        (tmp_path / f"{step}.txt").write_text(f"warrend 7.7.7 (commit {commit}, level 16)\n$ a-command\n{output}")
+
+    def pages():
+        markers = "".join(f"<!-- figures: {name} -->\n<!-- end of figures -->\n" for name in ("run", *speed.TABLES))
+        return [speed.updated(speed.Run(tmp_path), markers)] * 2
+
     figures_of_round = {**{key: 777 for key, *_ in figures.ROWS}, "throughput-1q-1048576": 777, "pauses": [777] * 2,
-                        "spread-1-to-one": 1, "spread-four-1-to-one": 1, "version": "broker 9.8.7"}
-    run = {"rounds": 6, "machine": "a machine", "command": "the-command", "stolen": [], "failed": [],
-           "results": {system: [dict(figures_of_round) for _ in range(6)] for system in figures.TITLES}}
-    page, front = speed.updated(run, (ROOT / "docs/reference/performance.md").read_text(), (ROOT / "README.md").read_text())
-    assert page.count("the-command") == 1, "commands on the page"
-    for table in speed.TABLES:
-        text = page.partition(f"<!-- figures: {table.name} -->")[2].partition(speed.END)[0]
-        assert "777" in text and speed.ABSENT not in text, f"{table.name}: {text}"
+                        "version": "broker 9.8.7"}
+    (tmp_path / "throughput.json").write_text(json.dumps(
+        {"machine": "a machine", "stolen": [], "results": {system: [figures_of_round] * 6 for system in figures.TITLES}}))
+    write_log("throughput", "[  1.0 s] FAILED, once more: a first try\n[  2.0 s] FAILED: a second try\n")
+    write_log("fair", "flowing: 777,000 messages/s with 1,000 keys, 78 % of the 1,000,000 without fair-key; target reached\n")
+    write_log("empty", "Empty node: 777.0 MiB\n")
+    page, front = pages()
+    blocks = {match[2]: match[0] for match in speed.BLOCK.finditer(page + front)}
+    assert set(blocks) == {"run", *speed.TABLES}, "markers"
+    assert "Warren 7.7.7 (commit abc123), beside RabbitMQ 9.8.7 and NATS 9.8.7" in " ".join(blocks.pop("run").split()), page
+    assert "|" not in blocks.pop("sickness"), "a table whose step has not run"
+    for name, text in blocks.items():
+        rows = [line for line in text.splitlines() if line.startswith("|")][2:]
+        assert rows and all("777" in row for row in rows), f"{name}: {text}"
+    assert "| 777,000 | 0.78 of a plain queue |" in page and "draining a backlog" not in page, blocks["rates"]
     for text in ("777 messages/s", "6 runs", "12 failovers", "RabbitMQ 9.8.7"):
         assert text in front, f"the README lacks '{text}'"
-    del run["results"]["warren"][2]["tls"]
-    assert speed.gaps(run) == ["warren: tls is missing from a round"], "warnings"
+    gaps = speed.Run(tmp_path).gaps
+    assert {gap.partition(":")[0] for gap in gaps} == {step.name for step in page_steps.STEPS} - {"empty"}, gaps
+    assert [gap for gap in gaps if gap.startswith("throughput")] == ["throughput: FAILED: a second try"], gaps
+    write_log("empty", "Empty node: 777.0 MiB\n", commit="def456")
+    with pytest.raises(ValueError, match="different runs"):
+        pages()
 
 
 @pytest.mark.long

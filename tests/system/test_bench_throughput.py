@@ -60,9 +60,10 @@ def test_growth(tmp_path: pathlib.Path) -> None:
 def test_page_comparison(tmp_path: pathlib.Path) -> None:
     """The rows of the performance page are compared with a baseline, and a worse one fails the comparison"""
     done = subprocess.run([ROOT / "tests/bench/page", "--build", pathlib.Path(kit.binary()).parent, "--baseline", kit.binary(), "--smoke",
-                           "--only", "tables", "fair", "--rounds", "1", "--out", tmp_path], stdout=subprocess.PIPE, text=True, check=False)
+                           "--only", "failover", "fair", "--rounds", "1", "--out", tmp_path],
+                          stdout=subprocess.PIPE, text=True, check=False)
     rows = {row[1]: row for row in (line.strip("| ").split(" | ") for line in done.stdout.splitlines()[2:])}
-    assert set(rows) == {"throughput-1q-128", "pauses", "flowing (messages/s)", "backlog (messages/s)"}, done.stdout
+    assert set(rows) == {"pauses", "flowing (messages/s)", "backlog (messages/s)"}, done.stdout
     for title, (*_, change, verdict) in rows.items():
         loss = float(change.rstrip(" %") or 0) * (1 if title == "pauses" else -1)
         assert verdict in ("ok", "WORSE") and (not change or loss == 5 or (verdict == "WORSE") == (loss > 5)), done.stdout
