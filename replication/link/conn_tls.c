@@ -5,6 +5,15 @@
 
 #include "replication/link/link_internal.h"
 
+enum { RECORD_BYTES = 16 << 10 }; /* the most plaintext in a TLS record */
+
+/* Plaintext that waits for more. Each record costs both nodes as much as encrypting several KiB, so the small head of a
+ * frame shares one with its neighbours. */
+struct record {
+    size_t size;
+    uint8_t bytes[RECORD_BYTES];
+};
+
 void link_conn_secure(struct link_conn *c)
 {
     const struct link_params *params = &c->links->params;
@@ -26,18 +35,34 @@ static bool write_ciphertext(struct link_conn *c)
     return !c->blocked;
 }
 
+/* Encrypts whole records, and leaves the rest in `record`. Returns false if the session has ended. */
+static bool add_plaintext(struct tls *tls, struct record *record, const uint8_t *bytes, size_t size)
+{
+    size_t fitting = size < RECORD_BYTES - record->size ? size : RECORD_BYTES - record->size;
+    memcpy(record->bytes + record->size, bytes, fitting);
+    record->size += fitting;
+    if (fitting == size) return true;
+    if (!tls_output(tls, slice_of(record->bytes, RECORD_BYTES))) return false;
+    record->size = (size - fitting) % RECORD_BYTES;
+    memcpy(record->bytes, bytes + size - record->size, record->size);
+    return tls_output(tls, slice_of(bytes + fitting, size - fitting - record->size));
+}
+
 static bool encrypt_some(struct link_conn *c)
 {
     struct iovec iovecs[LINK_IOVECS_MAX];
     struct link_write w;
+    struct record record;
     size_t done = 0;
+    record.size = 0;
     link_lanes_choose(c, iovecs, &w);
     for (int i = 0; i < w.count && done < LINK_TLS_WRITE_SIZE; i++) {
         size_t part = iovecs[i].iov_len;
         if (part > LINK_TLS_WRITE_SIZE - done) part = LINK_TLS_WRITE_SIZE - done;
-        if (!tls_output(c->tls, slice_of(iovecs[i].iov_base, part))) return false;
+        if (!add_plaintext(c->tls, &record, iovecs[i].iov_base, part)) return false;
         done += part;
     }
+    if (!tls_output(c->tls, slice_of(record.bytes, record.size))) return false;
     link_lanes_written(&w, done);
     c->flushed += done;
     return true;

@@ -164,13 +164,14 @@ int tls_input(struct tls *t, struct slice cipher, uint8_t *plain, size_t room, s
         if (done != 1) return judge(t, done, err);
         t->open = true;
     }
-    for (;;) {
+    while (t->in.size || SSL_has_pending(t->ssl)) {
         size_t part = 0;
         int done = SSL_read_ex(t->ssl, plain + *got, room - *got, &part);
         if (done != 1) return judge(t, done, err);
         *got += part;
         CHECK(*got < room);
     }
+    return 0;
 }
 
 bool tls_is_open(const struct tls *t)
@@ -184,12 +185,13 @@ bool tls_output(struct tls *t, struct slice plain)
     CHECK(t->open);
     if (t->failed) return false;
     if (!plain.size) return true;
-    ERR_clear_error();
-    bool done = SSL_write_ex(t->ssl, plain.data, plain.size, &put) == 1;
-    if (!done) t->failed = true;
-    CHECK(!done || put == plain.size);
-    ERR_clear_error();
-    return done;
+    if (SSL_write_ex(t->ssl, plain.data, plain.size, &put) != 1) {
+        t->failed = true;
+        ERR_clear_error();
+        return false;
+    }
+    CHECK(put == plain.size);
+    return true;
 }
 
 void tls_finish(struct tls *t)
