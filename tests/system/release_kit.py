@@ -18,6 +18,7 @@ RELEASES = places.ROOT / "tests" / "releases"
 sys.path.append(str(RELEASES))
 import backup_contents
 import last_release
+import level16_contents
 import transaction_contents
 
 DEBIAN_RELEASES = ("bookworm", "trixie")
@@ -40,10 +41,12 @@ def check_with_mqtt(node: Node) -> None:
     mqtt_state.check_state(node, mqtt_state.FIRST_PACKET_ID)
 
 
-def check_transactions(node: Node, name: str) -> None:
+def check_newer_contents(node: Node, name: str) -> None:
     """Checks what the tarball with this name has beyond the contents of 1.1.0. It may restart the node."""
-    if "1.2.0" in name:
-        transaction_contents.check(node)
+    if "1.2.0" in name or "1.3.0" in name:
+        transaction_contents.check(node)    # That opens the Kafka listener.
+    if "1.3.0" in name:
+        level16_contents.check(node, is_restored=name.startswith(("backup-", "archive-")))
 
 
 def check_nothing_is_damaged(cluster: Cluster) -> None:

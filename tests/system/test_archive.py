@@ -26,7 +26,7 @@ from load_kit import CHAIN, ChainLoad, drain_chain
 from object_stores import ACCESS_KEY, SECRET_KEY, URL, status, wait_archived
 from program_kit import require_browser
 from queue_kit import STREAM, check_queue, fill, messages
-from release_kit import RELEASES, check_transactions
+from release_kit import RELEASES, check_newer_contents
 from standby_kit import pair, two_sites
 
 sys.path.insert(0, str(RELEASES))
@@ -127,7 +127,7 @@ def test_kept_archives() -> None:
             backup_contents.check(node)
             mqtt_kit.add_addresses(target)
             mqtt_state.check_state(node, mqtt_state.FIRST_PACKET_ID, is_fork=True)
-            check_transactions(node, path.name)
+            check_newer_contents(node, path.name)
             ctl(node, "restore", *source, "--at", "latest", "--queue", "short", "--to", "short.again")
             check_queue(node, "short.again", kit.numbered(9, "short ")[4:])
 

@@ -20,7 +20,7 @@ from disk_kit import damage, flip_bit
 from http_api import Api
 from load_kit import CHAIN, ChainLoad, drain_chain
 from queue_kit import check_queue, fill, messages
-from release_kit import RELEASES, check_transactions
+from release_kit import RELEASES, check_newer_contents
 
 sys.path.insert(0, str(RELEASES))
 import backup_contents  # noqa: E402
@@ -71,7 +71,7 @@ def test_kept_backups() -> None:
             backup_contents.check(target.nodes[0])
             mqtt_kit.add_addresses(target)
             mqtt_state.check_state(target.nodes[0], mqtt_state.FIRST_PACKET_ID, is_fork=True)
-            check_transactions(target.nodes[0], path.name)
+            check_newer_contents(target.nodes[0], path.name)
 
 
 def test_paused_until_resume() -> None:

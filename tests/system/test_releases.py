@@ -10,7 +10,7 @@ import kit
 import mqtt_kit
 import places
 from cluster import Cluster
-from release_kit import check_nothing_is_damaged, check_transactions, check_with_mqtt, unpack
+from release_kit import check_newer_contents, check_nothing_is_damaged, check_with_mqtt, unpack
 
 RELEASES = places.ROOT / "tests" / "releases"
 sys.path[:0] = [str(RELEASES)]
@@ -20,7 +20,7 @@ import contents  # noqa: E402
 import killed_contents  # noqa: E402
 
 CHECKS = {"caa49d8": contents.check, "df0d79b": backup_contents.check, "89d7b1b4": check_with_mqtt, "d3352f2d": check_with_mqtt,
-          "a0778a49f": check_with_mqtt, "1.2.0": check_with_mqtt}
+          "a0778a49f": check_with_mqtt, "1.2.0": check_with_mqtt, "1.3.0": check_with_mqtt}
 
 
 @contextlib.contextmanager
@@ -44,7 +44,7 @@ def test_kept_folders(release: str) -> None:
         CHECKS[release](node)
         with kit.connected(node) as connection:
             assert connection.server_properties.get("cluster_id")
-        check_transactions(node, release)
+        check_newer_contents(node, release)
 
 
 @pytest.mark.parametrize("release", ["caa49d8", *(pytest.param(name, marks=pytest.mark.long) for name in ("df0d79b", "89d7b1b4"))])
@@ -80,7 +80,7 @@ def test_upgrade_with_all_nodes_stopped(last_member: str) -> None:
         cluster_contents.check(first)
 
 
-@pytest.mark.parametrize("release", ["d3352f2d", "1.2.0"])
+@pytest.mark.parametrize("release", ["d3352f2d", "1.2.0", "1.3.0"])
 def test_cluster_that_was_killed_under_load(release: str) -> None:
     """The nodes replay the release's logs, deliver every confirmed message, and agree with each other"""
     with unpacked(f"killed-{release}", nodes=3) as cluster:
