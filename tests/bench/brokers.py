@@ -86,6 +86,16 @@ class Warren(Started):
     def ready(self):
         self.cluster.wait_ready(START_TIMEOUT)
 
+    def wait_for_leaders(self):
+        """Waits until a new cluster has spread its leaders, which takes half a minute. Until then, one node often leads all
+        Raft groups. That makes larger batches, so several queues need about a tenth less CPU time than they do later."""
+        limit = time.monotonic() + START_TIMEOUT
+        while any(group["placement"] and group["leader"] != group["preferred_leader"]
+                  for group in self.cluster.nodes[0].get_json("/api/cluster/groups")):
+            if time.monotonic() > limit:
+                raise Problem(f"the new cluster has not spread its leaders within {START_TIMEOUT:g} s")
+            time.sleep(0.2)
+
     def stop(self):
         if self.cluster:
             self.cluster.stop()
