@@ -229,6 +229,7 @@ void port_table_nodes(const struct port_table *t,
 {
     uint32_t highest[256] = {0}, lowest[256];
     bool seen[256] = {0};
+    unsigned last_node = 0;
     LIST_FOR(&t->order, link)
     {
         uint64_t id = LIST_ITEM(link, struct port_base, link)->id;
@@ -237,8 +238,9 @@ void port_table_nodes(const struct port_table *t,
         if (!seen[node] || epoch < lowest[node]) lowest[node] = epoch;
         if (epoch > highest[node]) highest[node] = epoch;
         seen[node] = true;
+        if (node > last_node && node != PORT_NODE_GROUP) last_node = node;
     }
-    for (unsigned node = 1; node < 255; node++)
+    for (unsigned node = 1; node <= last_node; node++)
         if (seen[node]) each(arg, (uint8_t)node, lowest[node], highest[node]);
 }
 
