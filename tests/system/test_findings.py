@@ -131,6 +131,8 @@ def test_applications(cluster):
         kit.declare(client, "full", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
         fill(node, "feeder", [b"dead"], arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "full"})
         reject(client, "feeder")
+        first = wait_for_kind(other, "dead_letters_wait", "?grace_period=0", "feeder")
+        assert first["duration_ms"] > 0, "a dead letter that was seen only once may just be on its way"
         wait_for_kind(other, "dead_letters_wait", "?grace_period=1", "feeder")
 
         kit.publish(client, "misspelt", [b"lost"], exchange="amq.topic", mandatory=False)

@@ -78,7 +78,7 @@ static void check_queue(const struct walk *w, const struct queue_record *q, cons
         round_report(r, (struct condition){FINDING_QUEUE_PAUSED, q->vhost, q->name}, "An operator has paused the queue's %s.",
                      !stat->publishes_paused ? "deliveries" : stat->deliveries_paused ? "deliveries and publishes" : "publishes");
     if (stat->dead_letters_pending)
-        round_report(r, (struct condition){FINDING_DEAD_LETTERS_WAIT, q->vhost, q->name,
+        round_report(r, (struct condition){FINDING_DEAD_LETTERS_WAIT, q->vhost, q->name, .is_momentary = true,
                                            .progress = stat->ledger.removed[REMOVED_DEAD_LETTERED]},
                      "Dead letters wait, because their target is full or unavailable: %" PRIu64 ".", stat->dead_letters_pending);
     if (!messages) return;

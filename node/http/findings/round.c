@@ -60,6 +60,7 @@ void round_report(struct round *r, struct condition c, const char *format, ...)
 {
     const struct finding_description *kind = &finding_kinds[c.kind];
     uint64_t duration_ms = c.duration_ms ? c.duration_ms : remembered_duration_ms(r, &c);
+    if (c.is_momentary && !duration_ms) return;
     uint64_t grace_period_ms = c.is_certain ? GRACE_NONE : c.is_harmless ? GRACE_PLANNED_MS : kind->grace_period_ms;
     if (++(duration_ms < grace_period_ms ? r->pending_counts : r->counts)[c.kind] > FINDINGS_LISTED_MAX) return;
 

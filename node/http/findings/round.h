@@ -38,6 +38,7 @@ struct condition {
     struct slice vhost, name, argument; /* of the object and the command */
     bool is_certain;                    /* Routine work cannot explain it, so it needs no grace period. */
     bool is_harmless;                   /* Nothing waits for its end, so it gets the grace period of planned work. */
+    bool is_momentary;                  /* Healthy traffic causes it for moments, so it is listed only once it has a duration. */
     struct slice detail;                /* tells several findings of one kind and object apart */
     uint64_t duration_ms;               /* if the rule knows it; otherwise it counts from the first round that saw it */
     uint64_t progress;                  /* That count begins again when this number changes. */
