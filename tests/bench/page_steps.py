@@ -88,14 +88,15 @@ ZONES = (Pattern("Confirm in the leader's zone (ms)", rf"^\| Confirm latency in 
          Pattern("Confirm in another zone (ms)", rf"^\| Confirm latency in another zone.*? \| {VALUE}", LOWER),
          Pattern("Pause (ms)", rf"^\| Pause when the leaders' zone is cut off \| {VALUE}", LOWER))
 STEPS = (
-    Step("throughput", 340, f"{RUN} --systems all --rounds 3 --seconds 2 "
+    Step("throughput", 405, f"{RUN} --settled --systems all --rounds 3 --seconds 2 "
          f"--only {','.join(f'throughput-{queues}q-{size}' for queues, size in THROUGHPUTS)},latency,scattered",
          "--rounds 1 --seconds 1", compared="--systems warren --rounds 1"),
     Step("failover", 95, f"{RUN} --systems warren --rounds 1 --only pause --kills 20", "--kills 2", compared="--kills 4"),
     Step("failover-rabbitmq", 205, f"{RUN} --systems rabbitmq --rounds 1 --only pause --kills 20", "--kills 2", compared=None),
     Step("memory", 60, f"{RUN} --rounds 1 --seconds 3 --only memory-idle,memory-backlog,memory-load", "--seconds 1",
          compared="--systems warren"),
-    Step("queues", 70, f"{RUN} --systems warren --rounds 2 --seconds 3 --only spread-1", "--rounds 1 --seconds 1", compared="--rounds 1"),
+    Step("queues", 115, f"{RUN} --settled --systems warren --rounds 2 --seconds 3 --only spread-1",
+         "--rounds 1 --seconds 1", compared="--rounds 1"),
     Step("empty", 5, "tests/bench/disk --build {build} --only empty", "", (Pattern("Disk space (MiB)", rf"^Empty node: {VALUE}", LOWER),)),
     Step("fair", 25, "tests/bench/fair --build {build} --messages 500000", "--messages 5000 --pairs 1", FAIR, "--pairs 1"),
     Step("selectors", 25, "tests/bench/fair --build {build} --messages 500000 --selectors", "--messages 100000 --pairs 1", FAIR,
@@ -104,13 +105,14 @@ STEPS = (
     Step("backup", 60, "tests/bench/backup --build {build} --gigabytes 3", "--gigabytes 0.02", BACKUP, compared=None),
     Step("archive-restore", 90, "tests/bench/archive_restore --build {build}", "--batches 100",
          (Pattern("Restore (s)", rf"^One queue from .*: {VALUE} s \(goal"),), compared=None),
-    Step("workloads", 95, f"{RUN} --rounds 1 --seconds 3 --only tls,haproxy,slow-cluster,connections,large-1048576,workers-1,workers-20",
+    Step("workloads", 115, f"{RUN} --settled --rounds 1 --seconds 3 "
+         "--only tls,haproxy,slow-cluster,connections,large-1048576,workers-1,workers-20",
          "--seconds 1", compared="--systems warren"),
+    Step("sickness", 50, "tests/bench/sickness --binary {build}/warrend --systems warren --targets leader --hold 5", "--hold 1",
+         SICKNESS, compared=None),
     Step("kafka", 35, "tests/bench/kafka --seconds 2 --rounds 2", "--seconds 0.5 --rounds 1", KAFKA, "--rounds 1"),
     Step("protocols", 20, "tests/bench/protocols --build {build} --only publish --warren-only --seconds 3", "--seconds 1",
          tuple(Pattern(f"{name} (messages/s)", rf"^Warren.*, {name}\b.*? {VALUE} per second", HIGHER) for name in PROTOCOLS)),
-    Step("sickness", 50, "tests/bench/sickness --binary {build}/warrend --systems warren --targets leader --hold 5", "--hold 1",
-         SICKNESS, compared=None),
     Step("standby", 30, "tests/bench/standby --only rpo pause --runs 1 --seconds 6", "--seconds 1",
          (Pattern("Highest RPO (ms)", rf"^\| Highest RPO .*? \| {VALUE}", LOWER),
           Pattern("Longest pause (ms)", rf"^\| Longest pause .*? \| {VALUE}", LOWER))),
