@@ -82,7 +82,7 @@ static uint64_t spare_bytes(const struct store *store)
     return store->params.disk ? store->params.disk->spare_bytes : 0;
 }
 
-static bool can_be_copied(const struct store *store, const struct segment *s)
+bool segment_can_be_copied(const struct store *store, const struct segment *s)
 {
     uint64_t needed = segment_needed_bytes(s), spare = spare_bytes(store);
     return !spare || needed <= spare || needed <= store->params.disk->loan_bytes;
@@ -97,8 +97,8 @@ static uint64_t useful_bytes(const struct segment *s)
 /* A damaged segment stays as it is until it is patched: moving its messages would fail the checkpoint. */
 static bool is_mostly_dead(const struct store *store, const struct segment *s)
 {
+    if (!segment_can_be_copied(store, s)) return false;
     if (s->damaged && s->live) return s->damaged == FILE_PATCHED;
-    if (!can_be_copied(store, s)) return false;
     uint64_t needed = segment_needed_bytes(s), spare = spare_bytes(store), useful = useful_bytes(s);
     bool is_eager = spare || s->sharing.references_max > 1;
     return needed * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT || segment_has_idle_waste(s) ||
@@ -114,7 +114,7 @@ static struct segment *find_most_wasteful(const struct store *store)
     uint64_t space = store->params.disk ? store->params.disk->loan_bytes : 0, total = 0, most = 0;
     struct segment *s, *chosen = NULL;
     for (size_t at = 0; space && (s = map_u64_next(&store->segments, &at, NULL));) {
-        if (!s->current || !s->live || s->damaged || !can_be_copied(store, s)) continue;
+        if (!s->current || !s->live || s->damaged || !segment_can_be_copied(store, s)) continue;
         uint64_t dead = useful_bytes(s) - u64_min(useful_bytes(s), segment_needed_bytes(s));
         total += dead;
         if (dead <= most) continue;
@@ -147,7 +147,7 @@ static bool reserve_evacuation(struct store *store, const struct segment *s)
     struct store_disk *disk = store->params.disk;
     if (!disk || !disk->compactions) return true;
     uint64_t bytes = segment_needed_bytes(s), total = atomic_fetch_add(&disk->compactions->reserved_bytes, bytes) + bytes;
-    bool fits = !disk->spare_bytes || total <= disk->spare_bytes || s->damaged;
+    bool fits = !disk->spare_bytes || total <= disk->spare_bytes;
     if (!fits && total > bytes) {
         disk->compactions->reserved_bytes -= bytes;
         return false;

@@ -64,7 +64,7 @@ bool store_damage_wants_checkpoint(const struct store *store)
     const struct segment *s;
     const struct run *r;
     for (size_t at = 0; store->damage.files && (s = map_u64_next(&store->segments, &at, NULL));)
-        if (s->damaged && s->current && (!s->live || s->damaged == FILE_PATCHED)) return true;
+        if (s->damaged && s->current && (!s->live || (s->damaged == FILE_PATCHED && segment_can_be_copied(store, s)))) return true;
     for (size_t at = 0; store->damage.files && (r = map_u64_next(&store->runs.by_number, &at, NULL));)
         if (r->live ? r->damaged > FILE_DAMAGED : r->damaged && !r->users) return true;
     return false;

@@ -69,7 +69,7 @@ struct part store_item_gap(const struct content_item *item);
 bool store_item_is_gap(const struct content_item *item);
 
 /* Records that everything that is still needed of the file is intact. The next checkpoint then rewrites a segment or
- * syncs a stream segment, which ends its mark. */
+ * syncs a stream segment, which ends its mark. On a short disk, a segment waits for space like any other compaction. */
 void store_note_patched(struct store *store, const struct damaged_file *file);
 
 #endif

@@ -152,6 +152,8 @@ struct store *store_open_without_files(const struct manifest *m);
 void segment_drop_if_unused(struct store *store, struct segment *s);
 void segments_drop_unused(struct store *store);
 void segments_drop_spare(struct store *store);
+/* checkpoint.c: returns whether the disk has the space for a copy of what is still needed of `s`. */
+bool segment_can_be_copied(const struct store *store, const struct segment *s);
 /* Opens the file for reading, and checks its stamp, which can block. */
 int segment_open(struct store *store, struct segment *s, struct err *err);
 /* Opens it without reading anything, for a job that uses segment_pread(). */

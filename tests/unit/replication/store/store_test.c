@@ -1,4 +1,5 @@
 /* Checkpoints, contents, counts: what is durable, what may go, what is noticed. */
+#include "replication/store/patch.h"
 #include "replication/store/read_completion.h"
 #include "replication/store/read_scattered.h"
 #include "replication/store/store_internal.h"
@@ -380,6 +381,61 @@ static void a_damaged_record_is_not_moved(void **state)
     assert_int_equal(store_damaged_files(b->store), 0);
 }
 
+/* Runs a checkpoint that moves the evacuated records, after a new measurement of the disk. Returns their number. */
+static unsigned evacuate(struct store_bench *b, uint64_t index, struct location *where, size_t count)
+{
+    struct store_compactions *compactions = b->store->params.disk->compactions;
+    struct location old[CROWD];
+    unsigned moved = 0;
+    compactions->reserved_bytes -= atomic_exchange(&compactions->ended_bytes, 0);
+    begin(b, index);
+    for (size_t i = 0; i < count; i++) {
+        if (!store_evacuating(b->store, where[i].segment)) continue;
+        old[moved++] = where[i];
+        where[i] = checkpoint_move(b->checkpoint, where[i]);
+    }
+    finish_well(b, "moved");
+    for (unsigned i = 0; i < moved; i++) store_release(b->store, old[i]);
+    run_jobs(b);
+    return moved;
+}
+
+static void patched_segments_are_rewritten_as_the_space_allows(void **state)
+{
+    enum { SEGMENTS = 5, RECORD_BYTES = 1000 };
+    static struct store_compactions compactions;
+    static struct store_disk disk = {.compactions = &compactions};
+    struct store_bench *b = *state;
+    struct location where[SEGMENTS];
+    struct damaged_file file;
+    struct err err;
+    char text[RECORD_BYTES + 1] = {0};
+    memset(text, 'x', RECORD_BYTES);
+    b->store->params.disk = &disk;
+    begin(b, 10);
+    for (int i = 0; i < SEGMENTS; i++) {
+        checkpoint_new_segment(b->checkpoint);
+        where[i] = add(b, text);
+    }
+    finish_well(b, "first");
+    err_set(&err, ERR_CORRUPT, "a bit has flipped");
+    for (int i = 0; i < SEGMENTS; i++) damage_mark(b->store, &segment_find(b->store, where[i].segment)->damaged, &err, false);
+    while (store_next_damaged(b->store, 0, &file)) store_note_patched(b->store, &file);
+
+    disk.spare_bytes = RECORD_BYTES / 2;
+    assert_false(store_damage_wants_checkpoint(b->store));
+    assert_int_equal(evacuate(b, 20, where, SEGMENTS), 0);
+    disk.loan_bytes = 10 * RECORD_BYTES;
+    assert_true(store_damage_wants_checkpoint(b->store));
+    assert_int_equal(evacuate(b, 21, where, SEGMENTS), 1);
+    assert_true(disk.has_taken_loan);
+    disk.spare_bytes = 5 * RECORD_BYTES / 2;
+    assert_int_equal(evacuate(b, 22, where, SEGMENTS), 2);
+    assert_int_equal(evacuate(b, 23, where, SEGMENTS), 2);
+    assert_int_equal(store_damaged_files(b->store), 0);
+    b->store->params.disk = NULL;
+}
+
 /* --- damage --- */
 
 static void a_damaged_record_is_named_with_file_and_offset(void **state)
@@ -567,6 +623,7 @@ int main(void)
         STORE_TEST(an_alarm_evacuates_the_segment_with_most_dead_bytes),
         STORE_TEST(an_evacuation_that_fails_leaves_the_old_segment),
         STORE_TEST(a_damaged_record_is_not_moved),
+        STORE_TEST(patched_segments_are_rewritten_as_the_space_allows),
         STORE_TEST(a_damaged_record_is_named_with_file_and_offset),
         STORE_TEST(damage_to_a_size_is_noticed_too),
         STORE_TEST(a_place_that_is_nowhere_is_refused_later),
