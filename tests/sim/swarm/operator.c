@@ -231,6 +231,19 @@ static void on_closed(void *owner)
     if (!o->node) finish_request(o, false);
 }
 
+/* A reply that there is nothing to do is believed only in a calm cluster. Small disks do not become calm while publishers repeat
+ * their messages for want of an exchange. So the drain declares that first, and repeats this request when it can be final. */
+static void give_way_to_exchanges(struct vhost_operator *o)
+{
+    struct queue_state *q = &o->queues[o->subject];
+    bool is_missing = false;
+    for (enum exchange_kind x = X_DIRECT; x < EXCHANGE_KINDS; x++) is_missing |= o->exchanges[x].needed && !o->exchanges[x].tried;
+    if (!is_missing || o->s->phase != PHASE_DRAIN || (o->request != SET_POLICY && o->request != RESUME)) return;
+    struct repair *r = o->request == RESUME ? &q->pause_repair : &q->policy_repair;
+    r->tried = true;
+    r->doubt_ms = swarm_now_ms(o->s);
+}
+
 static void on_changed(void *arg, const struct broker_changed *changed)
 {
     const struct ticket *ticket = arg;
@@ -244,6 +257,7 @@ static void on_changed(void *arg, const struct broker_changed *changed)
     /* There is no policy to delete, or no queue to resume. Only a node that is up to date can be believed. */
     bool nothing_to_do = changed->reply_code == 404 && o->replies_left == 0;
     bool believed = history_sent_after_ms(&o->s->history, swarm_now_ms(o->s)) + LEASE_MARGIN_MS >= o->sent_ms;
+    if (nothing_to_do && !believed) give_way_to_exchanges(o);
     finish_request(o, !changed->reply_code || (nothing_to_do && believed));
 }
 
