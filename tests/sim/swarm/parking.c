@@ -22,6 +22,7 @@ struct parking_client {
     uint64_t next_ms;
     uint64_t cursor; /* of this round, in the topology's queues */
     unsigned repaired_rounds;
+    unsigned alarm_attempts; /* in which the drain has sent messages on during a disk alarm */
     bool has_seen_parking; /* All nodes have the feature level. */
     struct mover mover;    /* Its queue is 0 between two attempts. */
     const struct world *cluster;
@@ -97,10 +98,13 @@ static void visit_queue(struct parking_client *p, const struct queue_record *que
     struct host *h = b ? host_of_led_group(b, queue->group) : NULL;
     struct queue_stat stat;
     if (!h || !queue_machine_stat(h->queues, queue->id, &stat) || !stat.ready) return;
-    if (p->repaired_rounds >= REPAIRED_ROUNDS) {
+    /* No repair is final during an alarm, and messages that are parked again each time would keep the alarm on. */
+    bool needs_space = s->phase >= PHASE_DRAIN && filling_has_alarm(s->w);
+    if (p->repaired_rounds >= REPAIRED_ROUNDS || (needs_space && p->alarm_attempts >= REPAIRED_ROUNDS)) {
         delete_parked(p, h, queue);
         return;
     }
+    p->alarm_attempts += needs_space;
     world_say(s->w, "the messages in %.*s are sent on", (int)queue->name.size, (const char *)queue->name.data);
     if (s->history.unparked_from_ms == NEVER) s->history.unparked_from_ms = swarm_now_ms(s);
     p->mover = (struct mover){.group = queue->group, .queue = queue->id};

@@ -2,7 +2,7 @@
  *
  * It sends their messages on now and then, and once more when the drain has repaired every route. It then deletes those
  * that are still parked, and records in the history where it found each one. The model accepts no other end of a message
- * that only a default would have discarded. */
+ * that only a default would have discarded. If sending them on does not end a disk alarm, it deletes them earlier. */
 #ifndef WARREN_TESTS_SIM_SWARM_PARKING_H
 #define WARREN_TESTS_SIM_SWARM_PARKING_H
 
