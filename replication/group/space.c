@@ -110,14 +110,19 @@ static uint64_t allowed_lag_bytes(const struct group *g)
     return shared && g->leading ? u64_min(CURRENT_LAG_BYTES, shared / log_group_count(g->params.log)) : CURRENT_LAG_BYTES;
 }
 
-/* A new leader does not know yet how many of the entries before its barrier are committed. */
+/* Committed entries that are still on their way count too, because nothing reserves their space any more. A new leader knows
+ * neither what its followers have, nor how many of the entries before its barrier are committed. */
 static bool is_behind(const struct group *g, const struct core_message *m)
 {
     uint64_t last = u64_max(g->commit, g->barrier_index ? g->barrier_index - 1 : 0);
-    if (m->prev_index >= last) return false;
-    if (!group_has_voter(g, m->peer)) return true;
+    if (!group_has_voter(g, m->peer)) return m->prev_index < last;
+    uint64_t match = core_match_index(g->core, m->peer), received = match ? u64_min(match, m->prev_index) : m->prev_index;
+    if (received >= last) return false;
+    struct log_group_state log;
+    log_group_state(g->params.log, g->params.id, &log);
+    if (received + 1 < log.first_index) return true;
     uint64_t bytes = 0, allowed = allowed_lag_bytes(g);
-    for (uint64_t index = m->prev_index + 1; index <= last && bytes <= allowed; index++)
+    for (uint64_t index = received + 1; index <= last && bytes <= allowed; index++)
         bytes += log_entry_size(g->params.log, g->params.id, index);
     return bytes > allowed;
 }

@@ -206,6 +206,20 @@ static void a_small_lag_is_not_marked(void **state)
     assert_false(last_entries.is_unreserved);
 }
 
+static void committed_entries_that_are_on_their_way_count_as_lag(void **state)
+{
+    struct bench *b = *state;
+    open_and_lead(b);
+    acknowledge(b, THIRD);
+    propose(b, ENTRY_BYTES);
+    acknowledge(b, THIRD);
+    propose(b, ENTRY_BYTES);
+    assert_true(last_entries.is_unreserved);
+    acknowledge(b, PEER);
+    propose(b, ENTRY_BYTES);
+    assert_false(last_entries.is_unreserved);
+}
+
 static void a_low_limit_allows_less_lag(void **state)
 {
     static struct store_disk disk = {.free_limit = 64 * KIB};
@@ -454,6 +468,7 @@ int main(void)
         T(a_follower_takes_the_entries_that_fit_of_a_longer_message),
         T(each_stream_counts_for_a_copy),
         T(a_small_lag_is_not_marked),
+        T(committed_entries_that_are_on_their_way_count_as_lag),
         T(a_low_limit_allows_less_lag),
         T(nothing_is_marked_during_an_upgrade),
         T(a_leader_pauses_and_then_tries_entries_and_a_checkpoint),
