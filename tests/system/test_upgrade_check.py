@@ -21,6 +21,7 @@ from program_kit import exits_with
 from release_kit import binary_of, last_release
 from resource_kit import set_quota
 from rolling_kit import rolling
+from standby_kit import bring_up, pair, prepared_site
 from stream_client import Client
 from stream_kit import stream_port, stream_settings
 
@@ -198,6 +199,20 @@ def test_what_1_2_ignores():
         (node.dir / "data/stomp").unlink()      # as if a version without STOMP had written the data
         kit.start(cluster, node)
         assert affected(node) == {"disabled_protocols": [f"STOMP on node {node.name}"]}
+
+
+@pytest.mark.extended
+def test_standby():
+    """The check of a standby covers its nodes, and leaves the objects to the check of its primary"""
+    with prepared_site(1) as a, prepared_site(1, compatibility_version="1.1") as b:
+        a.made.binary = b.made.binary = binary_of(last_release.LATEST)
+        bring_up(a, b)
+        pair(a, b)
+        Api(a.first).put("/queues/%2F/lossy", queue("lossy", dead_letter_exchange="none"))
+        assert affected(b.first) == {"compatibility_keys": [f"node {b.first.name}"]}
+        assert "Run the check on its primary" in warrenctl(b.first, "upgrade", "check", expect=DATA)
+        assert ["lossy"] in affected(a.first).values()
+        assert "Would run" in rolling(b.made, "--dry-run", "--allow-downtime", "--accept-changes")
 
 
 @pytest.mark.extended

@@ -12,6 +12,8 @@ PAGE = "docs/operate/upgrade.md"
 SHOWN_MAX = 20      # objects of one change. JSON has them all.
 ADVICE = ("The upgrade affects the objects above. Take the steps that you need. Some objects stay listed after their step, "
           "so add --accept-changes to warrenctl rolling when you are done.")
+OF_STANDBY = {"what": "The objects, because this cluster is a standby. Run the check on its primary too.",
+              "manual": f"{PAGE}#upgrade-a-cluster"}
 
 
 def check_upgrade(call: Call, members: list[Item]) -> Report:
@@ -27,7 +29,8 @@ def check_upgrade(call: Call, members: list[Item]) -> Report:
                             "manual": f"{PAGE}#{rule.section}"})
     if call.omitted_nodes:
         raise Failure(f"the upgrade check needs all nodes, but these did not reply: {call.omitted_nodes}")
-    unchecked = [{"what": what, "manual": f"{PAGE}#{section}"} for section, what in UNCHECKED.items()]
+    unchecked = [OF_STANDBY] if survey.is_standby else []
+    unchecked += [{"what": what, "manual": f"{PAGE}#{section}"} for section, what in UNCHECKED.items()]
     lines = [line for change in changes for line in lines_of(change)] or ["The check has found no object that the upgrade affects.", ""]
     lines += ["The check cannot see the following. Read those sections yourself."]
     lines += [line for one in unchecked for line in (f"  {one['manual']}", f"    {one['what']}")]

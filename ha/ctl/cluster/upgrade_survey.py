@@ -29,12 +29,15 @@ def setting(queue: Item, key: str) -> typing.Any:
 
 
 class Survey:
+    """A standby has the objects of its primary, and does not list them. Only its nodes are surveyed."""
+
     def __init__(self, call: Call, members: list[Item]) -> None:
         self.call, self.members = call, members
         self.old_nodes = [member["name"] for member in members if is_old(member) and member["running"]]
+        self.is_standby = (call.api.find("/api/standby") or {}).get("role") == "standby"
 
     def listing(self, path: str, *fields: str) -> list[Item]:
-        return list(listings.items(self.call, path, fields))
+        return [] if self.is_standby else list(listings.items(self.call, path, fields))
 
     @functools.cached_property
     def configurations(self) -> dict[str, dict[str, str]]:
@@ -49,7 +52,7 @@ class Survey:
     @functools.cached_property
     def definitions(self) -> dict[str, list[Item]]:
         """These include the passwords of links, so a rule must not print a value."""
-        return dict(self.call.api.get("/api/definitions"))
+        return collections.defaultdict(list) if self.is_standby else dict(self.call.api.get("/api/definitions"))
 
     @functools.cached_property
     def queues(self) -> dict[Key, Item]:
