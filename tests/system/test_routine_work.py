@@ -89,7 +89,8 @@ def test_upgrade_rotate_switch_and_restore():
             assert rolling(b.made).count("until the standby has caught up") == 3
             assert "the standby must have been upgraded first" in rolling(a.made, "--accept-changes")
             for site in b, a:
-                kit.wait_for("the new feature level", lambda: site.first.get_json("/api/cluster/members")["level"] > last_release.LATEST_LEVEL)
+                kit.wait_for("the new feature level",
+                             lambda: site.first.get_json("/api/cluster/members")["level"] > last_release.LATEST_LEVEL)
                 rotate_secret(site)
                 orders.wait_for_progress()
             for primary, standby in (a, b), (b, a):
