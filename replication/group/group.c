@@ -2,6 +2,7 @@
 #include "replication/group/group_internal.h"
 #include "replication/group/space.h"
 #include "replication/store/loans.h"
+#include "replication/store/transfer.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -152,6 +153,7 @@ static void leadership_turn(struct group *g)
         g->answered = g->idle_members = g->damage.closed_peers = 0;
         g->barrier_index = 0;
         g->in_flight_bytes = 0;
+        transfer_bound_streams(g->params.store, false);
         if (core_submit(g->core, ENTRY_BARRIER, g->now_ms) == 0) g->barrier_index = core_last_index(g->core);
     }
     if (leader && !g->leading && g->barrier_index && g->applied >= g->barrier_index && !g->damage.is_broken &&

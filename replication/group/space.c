@@ -83,8 +83,11 @@ void space_resume_peer(struct group *g, uint8_t node)
 
 struct core_message space_admit(struct group *g, struct core_message m)
 {
-    if (m.type != CORE_APPEND_ENTRIES || !m.is_unreserved || !g->params.io->catch_up_space || m.term < core_term(g->core)) return m;
+    if (m.type != CORE_APPEND_ENTRIES || !g->params.io->catch_up_space || m.term < core_term(g->core)) return m;
     if (m.prev_index > core_last_index(g->core)) return m; /* The core rejects entries that do not continue the log. */
+    bool may_need_snapshot = m.is_unreserved && !m.is_needed && m.prev_index + m.entry_count < m.commit;
+    if (m.entry_count) transfer_bound_streams(g->params.store, may_need_snapshot);
+    if (!m.is_unreserved) return m;
     uint32_t usual = entries_that_fit(g, &m, false);
     uint32_t count = usual < m.entry_count && m.is_needed ? entries_that_fit(g, &m, true) : usual;
     if (count > usual) note_shortage(g, true);
@@ -94,6 +97,7 @@ struct core_message space_admit(struct group *g, struct core_message m)
         return m;
     }
     note_shortage(g, false);
+    transfer_bound_streams(g->params.store, !m.is_needed);
     if (m.is_needed) transfer_note_shortage(g->params.store);
     stall_report_declined(g, m.peer, m.is_needed);
     if (!count) m.entries = NULL;

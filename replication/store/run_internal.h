@@ -106,6 +106,8 @@ struct runs {
     bool waits_for_log; /* The job has its batches, but the log has yet to sync what they borrow. */
     struct err err; /* of the job */
     uint64_t kept_bytes; /* that the job must leave free; 0: it does not look */
+    uint64_t further_kept_bytes; /* if the disk has `kept_bytes` free */
+    bool bounds_overdraft;       /* See transfer_bound_streams(). */
     uint64_t unwritten;
     uint64_t now_ms, again_ms;
     uint64_t rounds;         /* jobs that wrote all that they had */

@@ -100,7 +100,7 @@ static int check_space(struct store *store)
 {
     struct runs *runs = &store->runs;
     struct fs *fs = store->params.fs;
-    uint64_t free_bytes, needed = runs->kept_bytes;
+    uint64_t free_bytes, needed = runs->kept_bytes + runs->further_kept_bytes;
     if (!runs->kept_bytes || !fs->free_bytes || fs->free_bytes(fs, store->directory, &free_bytes, NULL)) return 0;
     LIST_FOR(&runs->writing, link) {
         const struct run *r = LIST_ITEM(link, struct run, dirty_link);
@@ -202,6 +202,7 @@ static void submit(struct store *store)
     runs->busy = true;
     runs->job.bytes = runs->unwritten;
     runs->kept_bytes = bytes_to_leave_free(store);
+    runs->further_kept_bytes = runs->bounds_overdraft ? transfer_overdraft_bound(transfer_free_limit(store)) - runs->kept_bytes : 0;
     runs->err.code = ERR_OK;
     store->reads++;
     executor_submit(store->params.run_executor, &runs->job);

@@ -449,6 +449,17 @@ uint64_t transfer_kept_bytes(uint64_t free_limit)
     return u64_min(free_limit / 4, KEPT_MAX);
 }
 
+uint64_t transfer_overdraft_bound(uint64_t free_limit)
+{
+    enum { OVERDRAFT_MAX = 48 << 20 }; /* More than publishers get, so that an equal disk holds what the leader's does. */
+    return free_limit - u64_min(free_limit / 8 * 3, OVERDRAFT_MAX);
+}
+
+void transfer_bound_streams(struct store *store, bool is_bounded)
+{
+    store->runs.bounds_overdraft = is_bounded;
+}
+
 void transfer_note_shortage(struct store *store)
 {
     if (store->params.disk) store->params.disk->transfer_was_short = true;
@@ -461,12 +472,11 @@ uint64_t transfer_free_limit(const struct store *store)
 
 static uint64_t bytes_to_leave_free(const struct transfer_sink *sink)
 {
-    enum { OVERDRAFT_MAX = 48 << 20 }; /* More than publishers get, so that an equal disk holds what the leader's does. */
     uint64_t limit = transfer_free_limit(sink->store);
     /* A file that is only verified is deleted at once, and only that pass can free the space of the old copy. */
     if (sink->is_verifying) return transfer_kept_bytes(limit);
     if (sink->avoids_alarm) return limit;
-    return sink->bounds_overdraft ? limit - u64_min(limit / 8 * 3, OVERDRAFT_MAX) : transfer_kept_bytes(limit);
+    return sink->bounds_overdraft ? transfer_overdraft_bound(limit) : transfer_kept_bytes(limit);
 }
 
 /* Only another program takes a disk so far. It would take the spare files too, and the node could then drain no queue. */

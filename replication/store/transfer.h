@@ -57,6 +57,10 @@ uint64_t transfer_sink_missing_bytes(const struct transfer_sink *sink);
 uint64_t transfer_sink_received_bytes(const struct transfer_sink *sink);
 /* Returns the free bytes that no replica takes to catch up, on a disk with this limit. They are for draining the queues. */
 uint64_t transfer_kept_bytes(uint64_t free_limit);
+/* Returns the free bytes that a replica leaves while it catches up, if its Raft group has a majority without it. */
+uint64_t transfer_overdraft_bound(uint64_t free_limit);
+/* Sets whether writes to streams leave that much too. Otherwise they could take the space in which a checkpoint is fetched. */
+void transfer_bound_streams(struct store *store, bool is_bounded);
 /* Returns the `free_limit` of the store's disk, or 0 if it has none. */
 uint64_t transfer_free_limit(const struct store *store);
 /* Asks the node to give up its spare files, because this replica lacks the space to catch up. */

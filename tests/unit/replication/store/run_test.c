@@ -443,6 +443,17 @@ static void a_write_leaves_an_eighth_of_the_limit(void **state)
     reads_all(r, 2000);
 }
 
+static void a_replica_that_catches_up_leaves_space_for_a_checkpoint(void **state)
+{
+    struct run_bench *r = *state;
+    transfer_bound_streams(r->b->store, true);
+    append_near_the_bound(r, 4 << 20);
+    assert_int_equal(run_written(r->run), 0);
+    transfer_bound_streams(r->b->store, false);
+    settle(r->b, 2000);
+    reads_all(r, 2000);
+}
+
 static void a_disk_below_that_bound_takes_writes(void **state)
 {
     struct run_bench *r = *state;
@@ -1036,6 +1047,7 @@ int main(void)
         T(a_drop_that_only_the_cache_knows_is_written_again_at_start),
         T(a_full_disk_is_waited_for),
         T(a_write_leaves_an_eighth_of_the_limit),
+        T(a_replica_that_catches_up_leaves_space_for_a_checkpoint),
         T(a_disk_below_that_bound_takes_writes),
         T(a_dropped_run_needs_no_space),
         T(a_transfer_supersedes_what_has_found_no_space),
