@@ -364,6 +364,7 @@ static void finish_install(struct group *g)
         note(g, 0, "transfer_restore_failed error=\"%s\"", err.text);
         CHECK(!"a transferred checkpoint cannot be restored");
     }
+    store_end_install(g->params.store);
     g->member_count = core_configuration_decode(m.configuration, g->members);
     CHECK(g->member_count);
     g->conf_index = m.configuration_index;

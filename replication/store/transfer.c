@@ -863,3 +863,8 @@ void store_install(struct store *store)
     runs_unname(store);
     segments_drop_unused(store);
 }
+
+void store_end_install(struct store *store)
+{
+    runs_drop_unused(store);
+}

@@ -111,5 +111,8 @@ void store_installing(const struct store *store, struct store_manifest *manifest
 /* The manifest that transfer_sink_finish() made durable becomes the one that store_manifest() shows; old segments go
  * when the machine has let them go. */
 void store_install(struct store *store);
+/* Deletes the stream segments that the installed checkpoint does not name. The state machine must have been restored, because
+ * its former state points to them. */
+void store_end_install(struct store *store);
 
 #endif

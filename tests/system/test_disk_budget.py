@@ -462,8 +462,11 @@ def test_deduplication_keys_need_not_fit_twice():
         assert send([0, count // 2, count, 2 * count]) == {1}, "only the last key is new"
 
 
-def test_new_streams_leave_the_bound_of_a_returning_node():
-    """The node cannot know how many copies a missed message has. It catches up when the streams are deleted"""
+@pytest.mark.parametrize("copies_mib", [11, 30])
+def test_new_streams_leave_the_bound_of_a_returning_node(copies_mib):
+    """The node cannot know how many copies a missed message has. It catches up when the streams are deleted
+
+    The smaller amount would fit, but leave no space for the leader's checkpoint."""
     with with_small_disk(3, {"wal.size": 128 * MIB, "checkpoint.log_bytes": 64 * MIB}) as (cluster, small):
         first = cluster.nodes[0]
         with kit.connected(first) as client:
@@ -475,10 +478,11 @@ def test_new_streams_leave_the_bound_of_a_returning_node():
             for name in names:
                 kit.declare(client, name, arguments=STREAM)
             group = kit.queue_facts(first, "target-0")["group"]
-            for name in names:
-                if kit.queue_facts(first, name)["group"] == group:
-                    client.call(1, "queue.bind", queue=name, exchange="amq.fanout")
-            kit.publish(client, "", [bytes(7000)] * 140, exchange="amq.fanout")
+            bound = [name for name in names if kit.queue_facts(first, name)["group"] == group]
+            for name in bound:
+                client.call(1, "queue.bind", queue=name, exchange="amq.fanout")
+            kit.publish(client, "", [bytes(7000)] * (copies_mib * MIB // 7000 // (len(bound) + 1)), exchange="amq.fanout")
+            kit.publish(client, bound[0], [bytes(7000)] * 400)
             (small.dir / "data" / "other.log").write_bytes(bytes(free_bytes(small) - 2 * DISK_FREE_LIMIT))
             seen = []
             with repeating(lambda: seen.append(free_bytes(small))):
@@ -488,7 +492,9 @@ def test_new_streams_leave_the_bound_of_a_returning_node():
                     client.call(1, "queue.delete", queue=name)
                 kit.publish(client, "", [b"after"], exchange="amq.fanout")
                 kit.wait_for("the node has caught up", lambda: kit.has_all(small, "target-0"))
-                kit.wait_for("the copies are gone", lambda: len(list(small.dir.glob(f"data/groups/{group}/run-*.data"))) == 1)
+                # A file that the last checkpoint names is emptied, and stays until the next one.
+                kit.wait_for("the copies are gone",
+                             lambda: sum(path.stat().st_size > 0 for path in small.dir.glob(f"data/groups/{group}/run-*.data")) == 1)
             assert min(seen) >= DISK_FREE_LIMIT // 8, "the least free space"
 
 
