@@ -114,8 +114,7 @@ def test_one_run_fills_the_manual(tmp_path):
         (tmp_path / f"{step}.txt").write_text(f"warrend 7.7.7 (commit {commit}, level 16)\n$ a-command\n{output}")
 
     def pages():
-        markers = "".join(f"<!-- figures: {name} -->\n<!-- end of figures -->\n" for name in ("run", *speed.TABLES))
-        return [speed.updated(speed.Run(tmp_path), markers)] * 2
+        return [speed.updated(speed.Run(tmp_path), path.read_text()) for path in speed.PAGES]
 
     figures_of_round = {**{key: 777 for key, *_ in figures.ROWS}, "throughput-1q-1048576": 777, "pauses": [777] * 2,
                         "version": "broker 9.8.7"}
