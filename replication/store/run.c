@@ -269,9 +269,9 @@ static void settle(struct run *r)
     run_close_files(r);
     bool names_stay = r->current || r->named;
     if (r->replaced && (names_stay || r->sources)) return;
-    if (names_stay && r->retired) return;
+    if (names_stay && r->is_emptied) return;
     depart(r, names_stay);
-    r->retired = true;
+    r->retired = r->is_emptied = true;
     if (!names_stay) run_free(r);
 }
 

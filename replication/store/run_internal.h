@@ -79,6 +79,7 @@ struct run {
     bool named;            /* the manifest that is being written does */
     bool pinned;           /* the running checkpoint is one of its users */
     bool retired;          /* its bytes are gone, or about to go */
+    bool is_emptied;       /* A transfer or a crash can leave a retired run with bytes in its data file. */
     bool replaced;         /* See run_drop_replaced(). */
     uint32_t sources;      /* transfers that send a manifest which names it */
     uint32_t suspect_lines; /* The scrubber has found damage in so many first lines, which the page cache may hide. */

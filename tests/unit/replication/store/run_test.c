@@ -1004,6 +1004,27 @@ static void a_dropped_run_can_be_sent_without_its_bytes(void **state)
 }
 
 /* Other groups apply no large commit during a burst, so a busy stream must not prolong it. */
+static void a_run_that_the_sender_has_dropped_frees_its_bytes(void **state)
+{
+    struct run_bench *r = *state;
+    struct store_bench *to = bench_create();
+    const char *data = BENCH_FOLDER "/run-0000000000000007.data";
+    struct err err;
+    uint64_t kept;
+    fill(r, 10);
+    carry(r, to, 2, &kept, &err);
+    assert_int_not_equal(disk_file_size(to->files.disk, data), 0);
+    run_drop(r->run);
+    settle(r->b, 11);
+    r->sends_dropped = true;
+    carry(r, to, 100, &kept, &err);
+    run_drop(run_restore(to->store, 7));
+    settle(to, 12);
+    assert_int_equal(disk_file_size(to->files.disk, data), 0);
+    opens_after_power_cuts(to->files.disk);
+    bench_destroy(to);
+}
+
 static void a_burst_ends_although_more_is_appended(void **state)
 {
     struct run_bench *r = *state;
@@ -1062,6 +1083,7 @@ int main(void)
         T(a_dropped_run_reaches_who_has_none_of_it),
         T(a_transfer_waits_until_older_files_of_the_same_name_are_gone),
         T(a_dropped_run_can_be_sent_without_its_bytes),
+        T(a_run_that_the_sender_has_dropped_frees_its_bytes),
         T(a_run_that_was_dropped_before_a_crash_ends_the_transfer),
         T(a_run_whose_sync_fails_in_a_transfer_ends_the_store),
         T(what_comes_damaged_is_fetched_again),
