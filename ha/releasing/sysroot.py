@@ -26,11 +26,12 @@ STATIC_LIBRARIES = ("libraft.a", "libldap.a")   # CMakeLists.txt links these int
 KEPT_FOLDERS = ("lib", "lib64", "usr")      # QEMU would show any other folder to its program instead of the machine's own.
 
 # The compiler looks in the machine's own library folders before those of a sysroot, unless -B and -L name the latter.
+# Without an emulator, CMake runs no program that it has built for a sysroot. `env` is the one for the machine's own architecture.
 TOOLCHAIN = """set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR {processor})
 set(CMAKE_C_COMPILER {triplet}-gcc)
 set(CMAKE_SYSROOT "{root}")
-set(CMAKE_CROSSCOMPILING_EMULATOR {emulator})
+set(CMAKE_CROSSCOMPILING_EMULATOR env {emulator})
 set(CMAKE_C_FLAGS_INIT "-B{root}/usr/lib/{triplet}")
 set(CMAKE_EXE_LINKER_FLAGS_INIT "-L{root}/usr/lib/{triplet} -Wl,-rpath-link={root}/lib/{triplet}:{root}/usr/lib/{triplet}")
 set(CMAKE_SKIP_RPATH ON)
