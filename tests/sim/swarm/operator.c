@@ -434,7 +434,7 @@ static void change_policy(struct vhost_operator *o, unsigned queue)
     struct settings none = settings_none();
     struct queue_state *q = &o->queues[queue];
     bool has_policy = memcmp(&q->policy->policy, &none, sizeof none) != 0;
-    bool is_plain = !has_policy && !q->policy_repair.needed && !q->existence.needed;
+    bool is_plain = !has_policy && !q->may_differ && !q->policy_repair.needed && !q->existence.needed;
     bool lifts = has_policy && random_percent(o->s->random, 70);
     if (lifts) want_policy(o, queue, none, false);
     if (lifts || o->s->plan.only_lifts_policies) return;
