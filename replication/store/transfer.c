@@ -685,9 +685,9 @@ bool transfer_sink_fits_in_place(const struct transfer_sink *sink, struct slice 
     CHECK(sink->err.code == ERR_NO_SPACE);
     if (manifest_decode(manifest, &m, NULL)) return false;
     uint64_t limit = transfer_free_limit(sink->store), stored = store_disk_bytes(sink->store);
-    uint64_t old_bytes = stored - u64_min(stored, store_unwritten_bytes(sink->store));
+    uint64_t old_bytes = stored - u64_min(stored, store_unwritten_bytes(sink->store)) + sink->store->manifest_bytes.size;
     if (sink->free_bytes < transfer_kept_bytes(limit) + largest_file_bytes(&m)) return false;
-    return sink->free_bytes + old_bytes >= limit + bytes_before(&m, 0);
+    return sink->free_bytes + old_bytes >= limit + bytes_before(&m, 0) + manifest.size;
 }
 
 void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range, struct slice bytes,

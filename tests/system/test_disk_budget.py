@@ -516,20 +516,22 @@ def test_a_standby_keeps_its_limit(size):
 @pytest.mark.long
 @pytest.mark.parametrize("arguments", [{}, {**STREAM, "x-stream-max-segment-size-bytes": MIB}], ids=["queue", "stream"])
 def test_a_missed_base_copy_need_not_fit_twice(arguments):
-    """A standby's node fetches the unchanged backlog again, in place of its own copy"""
-    bodies = [b"%*d" % (100000, number) for number in range(200)]
-    with two_sites(1, 3, **{**SMALL_BUDGET, "cluster.groups": 1, "standby.wal_size": 8 * MIB}) as (a, b), kit.connected(a.first) as client:
+    """A standby's node fetches the unchanged backlog again, in place of its own copy
+
+    The backlog exceeds the spare files. It fits in standby.wal_size, because a base copy keeps the files of an earlier one."""
+    bodies = [b"%*d" % (100000, number) for number in range(350)]
+    with two_sites(1, 3, **{**SMALL_BUDGET, "cluster.groups": 1, "standby.wal_size": 48 * MIB}) as (a, b), kit.connected(a.first) as client:
         *others, small = b.nodes
-        with small_disks(b.made, {small: "64m"}):
+        with small_disks(b.made, {small: "96m"}):
             pair(a, b)
             kit.declare(client, "traffic")
             kit.declare(client, "backlog", arguments=arguments)
             kit.publish(client, "backlog", bodies, window=5)
             wait_caught_up(a, b)
-            kit.wait_for("the node has the backlog", lambda: free_bytes(small) < 40 * MIB)
+            kit.wait_for("the node has the backlog", lambda: free_bytes(small) < 58 * MIB)
             kit.terminate(*b.nodes)
             for _ in range(60):
-                pass_through(client, 20)
+                pass_through(client, 60)
             for node in others:
                 node.start()
             kit.wait_for("the standby answers", lambda: b.first.get("/health/member")[0] == 200)

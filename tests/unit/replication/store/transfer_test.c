@@ -267,6 +267,19 @@ static void a_dispensable_transfer_leaves_the_reserve_of_a_full_disk(void **stat
     assert_int_equal(p->err.code, ERR_NO_SPACE);
 }
 
+/* On a standby, a manifest can hold a part of a base copy. */
+static void a_large_manifest_makes_room_for_a_rebuild(void **state)
+{
+    struct pair *p = *state;
+    size_t size = 3 * checkpoint_bytes(p);
+    char *machine = memset(mem_zalloc(size + 1), 'm', size);
+    begin(p->to, 5);
+    finish_well(p->to, machine);
+    mem_free(machine);
+    write_on_short_disk(p, size, true);
+    assert_true(transfer_sink_fits_in_place(p->sink, transfer_source_manifest(p->source)));
+}
+
 static void a_rebuild_from_a_damaged_source_keeps_the_old_files(void **state)
 {
     struct pair *p = *state;
@@ -683,6 +696,7 @@ int main(void)
         TRANSFER_TEST(a_rebuild_that_lacks_space_replaces_the_old_files),
         TRANSFER_TEST(every_transfer_leaves_a_quarter_of_the_limit),
         TRANSFER_TEST(a_dispensable_transfer_leaves_the_reserve_of_a_full_disk),
+        TRANSFER_TEST(a_large_manifest_makes_room_for_a_rebuild),
         TRANSFER_TEST(the_verification_may_go_below_the_usual_bound),
         TRANSFER_TEST(a_rebuild_from_a_damaged_source_keeps_the_old_files),
         cmocka_unit_test(a_finish_that_fails_leaves_a_store_that_opens),
