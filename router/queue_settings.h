@@ -87,6 +87,11 @@ struct queue_settings {
     uint8_t delayed_retry;         /* enum delayed_retry */
     uint8_t rules;                 /* enum queue_rule */
     uint8_t defaults;              /* enum queue_defaults; the state machine gets only what follows from it */
+    bool deduplicates;
+    bool deliveries_paused;
+    bool publishes_paused; /* Clients' messages are refused, but forwarded messages are accepted. */
+    bool is_log;           /* It is a stream. Of a queue's limits, only max_length_bytes applies. */
+    bool keeps;            /* The queue keeps copies for replay. */
     int64_t message_ttl_ms;
     int64_t expires_ms;
     int64_t max_length;
@@ -96,13 +101,8 @@ struct queue_settings {
     int64_t delayed_retry_max_ms;
     int64_t consumer_timeout_ms; /* 0: no limit. If it is not set, the consumer's timeout applies. */
     int64_t disconnected_timeout_ms;
-    bool deduplicates;
     int64_t window_size; /* of the deduplication window */
     int64_t window_ttl_ms;
-    bool deliveries_paused;
-    bool publishes_paused; /* Clients' messages are refused, but forwarded messages are accepted. */
-    bool is_log;           /* It is a stream. Of the limits above, only max_length_bytes applies. */
-    bool keeps;            /* The queue keeps copies for replay. */
     int64_t log_age_ms;    /* the retention of a stream or of those copies */
     int64_t log_bytes;     /* the maximum size of those copies */
     int64_t log_run_bytes; /* the size of a stream segment */

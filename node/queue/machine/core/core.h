@@ -135,5 +135,10 @@ void ledger_remove_kept(struct queue_machine *m, enum removal_reason reason);
 /* Write and read the removals of a ledger. Damaged bytes fail `r`. */
 void ledger_encode(const struct ledger_counts *ledger, struct buf *b);
 void ledger_decode(struct ledger_counts *ledger, struct reader *r);
+/* Return the counts of one queue, and the sum of its removals. */
+struct ledger_counts ledger_of_queue(const struct queue *q);
+uint64_t ledger_removed_from(const struct queue *q);
+/* Adds the removals of `more` to the queue's counts, but not to the group's. */
+void ledger_add_removals(struct queue *q, const struct ledger_counts *more);
 
 #endif

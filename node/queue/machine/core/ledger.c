@@ -36,11 +36,38 @@ void ledger_accept(struct queue_machine *m, struct queue *q, uint64_t count)
     if (q) queue_parts_of(q)->ledger.accepted += count;
 }
 
+static void count_removals(struct queue *q, unsigned reason, uint64_t count)
+{
+    struct queue_ledger *ledger = &queue_parts_of(q)->ledger;
+    if (reason == REMOVED_ACKED) ledger->acked += count;
+    if (reason == REMOVED_ACKED || !count) return;
+    if (!ledger->removed) {
+        struct mem_owner *previous = mem_owner_switch_like(q);
+        ledger->removed = mem_zalloc(REMOVAL_REASONS * sizeof *ledger->removed);
+        mem_owner_switch(previous);
+    }
+    ledger->removed[reason] += count;
+}
+
 void ledger_remove(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count)
 {
     CHECK(reason < REMOVAL_REASONS);
     m->ledger.removed[reason] += count;
-    if (q) queue_parts_of(q)->ledger.removed[reason] += count;
+    if (q) count_removals(q, reason, count);
+}
+
+void ledger_add_removals(struct queue *q, const struct ledger_counts *more)
+{
+    for (unsigned reason = 0; reason < REMOVAL_REASONS; reason++) count_removals(q, reason, more->removed[reason]);
+}
+
+struct ledger_counts ledger_of_queue(const struct queue *q)
+{
+    const struct queue_ledger *ledger = &queue_parts_of(q)->ledger;
+    struct ledger_counts counts = {.accepted = ledger->accepted};
+    if (ledger->removed) memcpy(counts.removed, ledger->removed, sizeof counts.removed);
+    counts.removed[REMOVED_ACKED] = ledger->acked;
+    return counts;
 }
 
 void ledger_discard_arrival(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count)
@@ -90,19 +117,29 @@ uint64_t ledger_counts_removed(const struct ledger_counts *ledger)
     return count;
 }
 
+uint64_t ledger_removed_from(const struct queue *q)
+{
+    struct ledger_counts counts = ledger_of_queue(q);
+    return ledger_counts_removed(&counts);
+}
+
 void ledger_derive_accepted(struct queue_machine *m)
 {
     m->ledger.accepted = stored_in_group(m) + ledger_counts_removed(&m->ledger);
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
-        queue_parts_of(q)->ledger.accepted = stored_for_queue(m, q) + ledger_counts_removed(&queue_parts_of(q)->ledger);
+        queue_parts_of(q)->ledger.accepted = stored_for_queue(m, q) + ledger_removed_from(q);
     }
 }
 
 void ledger_reset(struct queue_machine *m)
 {
     m->ledger = (struct ledger_counts){0};
-    for (size_t i = 0; i < m->queue_count; i++) queue_parts_of(m->order[i])->ledger = (struct ledger_counts){0};
+    for (size_t i = 0; i < m->queue_count; i++) {
+        struct queue_ledger *ledger = &queue_parts_of(m->order[i])->ledger;
+        mem_free(ledger->removed);
+        *ledger = (struct queue_ledger){0};
+    }
     ledger_derive_accepted(m);
     CHECK(!ledger_counts_removed(&m->ledger));
 }
@@ -121,7 +158,8 @@ bool ledger_check(struct queue_machine *m, struct err *err)
 {
     for (size_t i = 0; i < m->queue_count; i++) {
         const struct queue *q = m->order[i];
-        if (!balances(&queue_parts_of(q)->ledger, stored_for_queue(m, q), "queue", queue_id_of(q), err)) return false;
+        struct ledger_counts counts = ledger_of_queue(q);
+        if (!balances(&counts, stored_for_queue(m, q), "queue", queue_id_of(q), err)) return false;
     }
     return balances(&m->ledger, stored_in_group(m), "group", m->group, err);
 }

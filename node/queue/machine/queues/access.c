@@ -25,8 +25,9 @@ uint64_t queue_target_state(const struct queue *q)
     unsigned flags = (is_drained ? TARGET_IS_DRAINED : 0) | (q->consumer_count ? TARGET_HAS_CONSUMERS : 0) |
                      (q->settings.has_dead_letter_exchange || q->is_polled ? TARGET_HAS_OUTLET : 0) |
                      (q->parts.pending ? TARGET_IS_FORWARDING : 0);
-    uint64_t consumed = q->parts.ledger.removed[REMOVED_ACKED];
-    for (int reason = REMOVED_REJECTED; reason < REMOVAL_REASONS; reason++) consumed += q->parts.ledger.removed[reason];
+    const uint64_t *removed = q->parts.ledger.removed;
+    uint64_t consumed = q->parts.ledger.acked;
+    for (int reason = REMOVED_REJECTED; removed && reason < REMOVAL_REASONS; reason++) consumed += removed[reason];
     return target_state(flags, q->unacked + q->parts.pending, consumed);
 }
 

@@ -26,7 +26,7 @@ static void fill(const struct queue_machine *m, const struct queue *q, struct qu
                              .deliveries_paused = q->settings.deliveries_paused,
                              .publishes_paused = q->settings.publishes_paused,
                              .counts = q->counts,
-                             .ledger = q->parts.ledger};
+                             .ledger = ledger_of_queue(q)};
     for (unsigned i = 0; i < q->level_count; i++)
         if (q->levels[i]) add_level(q->levels[i], s);
     s->held_bytes = sizeof *q + mem_owner_bytes(&q->parts.owner->memory) + s->memory_bytes;

@@ -39,7 +39,7 @@ static void free_page(struct page *p)
 static bool reserve_places(struct level *l, uint64_t more)
 {
     CHECK(l->page_count <= l->capacity);
-    size_t capacity = l->capacity ? l->capacity : 4;
+    size_t capacity = l->capacity ? l->capacity : 2;
     if (l->page_count + more <= l->capacity) return false;
     while (capacity < l->page_count + more) capacity *= 2;
     struct page **bigger = mem_zalloc(capacity * sizeof(struct page *));

@@ -131,9 +131,10 @@ static void digest_accounts(const struct queue_machine *m, struct buf *b, struct
     CHECK(machine_has(m, SINCE_ACCOUNTING));
     for (size_t i = 0; i < m->queue_count; i++) {
         const struct queue *q = m->order[i];
+        struct ledger_counts counts = ledger_of_queue(q);
         buf_put_varint(b, q->topology_index);
         buf_put_u8(b, q->suspended);
-        ledger_encode(&q->parts.ledger, b);
+        ledger_encode(&counts, b);
         inbox_encode(&q->parts.inbox, b);
         if (machine_has(m, SINCE_LINKS)) queue_encode_upgrade(q, b);
         fiber_worked(f, COST_QUEUE);
@@ -148,7 +149,9 @@ static void restore_accounts(struct queue_machine *m, struct reader *r)
         owners_charge_queue(m, q);
         q->topology_index = reader_varint(r);
         q->suspended = reader_u8(r);
-        ledger_decode(&q->parts.ledger, r);
+        struct ledger_counts counts;
+        ledger_decode(&counts, r);
+        ledger_add_removals(q, &counts);
         inbox_decode(&q->parts.inbox, r);
         if (machine_has(m, SINCE_LINKS)) queue_restore_upgrade(q, r);
         if (tombstone_exists(m, q->id)) reader_fail(r);

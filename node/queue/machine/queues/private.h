@@ -67,6 +67,7 @@ struct queue {
     struct queue_settings settings; /* slices owned */
     struct level **levels;          /* level_count of them, by priority, NULL until used */
     unsigned level_count;
+    uint32_t consumer_count;
     struct priority_turns turns;
     uint64_t ready, unacked, ready_bytes, unacked_bytes;
     struct queue_counts counts;
@@ -74,7 +75,6 @@ struct queue {
     struct timeline stream_timeline;          /* by offset */
     uint64_t free_ms, blocked_ms, counted_ms; /* capacity.c */
     struct list consumers;
-    uint32_t consumer_count;
     /* The search for a consumer continues behind this link. Neither field is part of the state. */
     const struct list *last_full;
     uint64_t search_series; /* the `publish_series` in which it was last used, or 0 */
@@ -111,10 +111,10 @@ struct queue {
     uint8_t postponed;                /* See pacing.h. */
     bool ignores_small_windows;       /* only within window_deliver_urgent() */
     bool sheds_backlog;               /* The same, for a delivery that no new message accounts for. */
-    uint32_t arrivals;                /* See window_note_arrival(). It is valid only in the entry ... */
-    uint64_t arrivals_entry;          /* ... with this `entry_number`. */
     bool is_blocked_by_clients;       /* It is `blocked`, and larger windows would not help; not part of the state. */
     bool is_polled;                   /* The last get has found nothing; not part of the state. */
+    uint32_t arrivals;                /* See window_note_arrival(). It is valid only in the entry ... */
+    uint64_t arrivals_entry;          /* ... with this `entry_number`. */
     struct queue_hold hold;
     uint64_t orphaned;                /* unacknowledged messages of transactions without a client (transaction.h) */
     struct owed *owed;                /* NULL unless it owes dead letters without having an exchange (owed.h) */

@@ -124,6 +124,7 @@ void queue_drop_as(struct queue_machine *m, struct queue *q, enum removal_reason
     map_u64_remove(&m->queues, q->id);
     if (m->last == q) m->last = NULL;
     inbox_close(&q->parts.inbox);
+    mem_free(q->parts.ledger.removed);
     queue_settings_free(&q->settings);
     owners_forget(m, q->parts.owner);
     mem_free(q);

@@ -12,10 +12,16 @@ enum { EXPIRE_PAGES_MAX = 64 /* pages that one run of the timers searches for ex
 
 /* --- one queue --- */
 
+/* The numbers of struct ledger_counts in less memory, because most queues lose messages only to acks. */
+struct queue_ledger {
+    uint64_t accepted, acked;
+    uint64_t *removed; /* by reason, without the acks; NULL while all are 0 */
+};
+
 /* What the other parts attach to a queue. It is the queue's first member. */
 struct queue_parts {
     struct state_owner *owner;
-    struct ledger_counts ledger;
+    struct queue_ledger ledger;
     struct inbox inbox;
     uint64_t pending;            /* messages that have left the queue, and that their targets have not accepted yet */
     uint64_t moving;             /* those of them that are being moved */

@@ -44,7 +44,7 @@ uint64_t queue_remnant_messages(const struct queue_machine *m, uint64_t source)
     if (!all) return 0;
     LIST_FOR(all, link) {
         const struct queue *remnant = LIST_ITEM(link, struct owed, link)->queue;
-        count += queue_messages(remnant) + ledger_counts_removed(&remnant->parts.ledger);
+        count += queue_messages(remnant) + ledger_removed_from(remnant);
     }
     return count;
 }
@@ -85,8 +85,8 @@ void remnant_finish(struct queue_machine *m, struct queue *remnant)
     if (source && remnant->owed->cause == REMOVED_PURGED) remnant->parts.trace = source->parts.trace;
     queue_discard_ready(m, remnant, remnant->owed->cause);
     remnant->parts.trace = NULL;
-    for (unsigned reason = 0; source && reason < REMOVAL_REASONS; reason++)
-        source->parts.ledger.removed[reason] += remnant->parts.ledger.removed[reason];
+    struct ledger_counts counts = ledger_of_queue(remnant);
+    if (source) ledger_add_removals(source, &counts);
     queue_drop(m, remnant, NULL);
     former_route_release(m, id);
     queue_continue_remnants(m, id);
