@@ -30,7 +30,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(replicas_write(disk_fs(d), PATH, found, GROUPS, &err) == 0);
         CHECK(replicas_read(disk_fs(d), PATH, again, GROUPS, &err) == 0);
         for (int i = 0; i < GROUPS; i++) {
-            CHECK(found[i].kind <= REPLICA_DROPPED && found[i].kind == again[i].kind);
+            CHECK(found[i].kind <= REPLICA_RETIRED && found[i].kind == again[i].kind);
             bool with_floor = found[i].kind == REPLICA_JOINED || found[i].kind == REPLICA_DROPPED;
             if (with_floor) CHECK(!memcmp(&found[i].floor, &again[i].floor, sizeof found[i].floor));
         }
