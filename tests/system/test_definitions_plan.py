@@ -334,6 +334,7 @@ def test_random_files_under_load(cluster, seed):
 
 
 @pytest.mark.long
+@pytest.mark.alone
 def test_a_plan_grows_linearly(node):
     """A plan for 50,000 queues takes at most 15 times as long as one for 5,000"""
     api, took = Api(node), {}
