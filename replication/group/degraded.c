@@ -107,9 +107,11 @@ static bool needs_witness(struct group *g, const struct servers *s)
 {
     struct group_degraded *d = &g->degraded;
     uint64_t timeout_ms = g->params.election_timeout_ms;
-    if (d->stuck_index != g->commit) d->stuck_since_ms = 0;
+    if (d->stuck_index != g->commit) d->stuck_since_ms = d->handover_ms = 0;
     d->stuck_index = g->commit;
-    uint64_t stuck_ms = duration_ms(g, &d->stuck_since_ms, nearly_stored(g, s) > g->commit);
+    uint64_t handover_ms = duration_ms(g, &d->handover_since_ms, core_transferee(g->core));
+    if (handover_ms) d->handover_ms = handover_ms;
+    uint64_t stuck_ms = d->handover_ms + duration_ms(g, &d->stuck_since_ms, nearly_stored(g, s) > g->commit);
     uint64_t absent_ms = duration_ms(g, &d->absent_since_ms, s->answering < s->majority);
     return s->running < s->majority || absent_ms >= timeout_ms || stuck_ms >= STUCK_TIMEOUTS * timeout_ms;
 }

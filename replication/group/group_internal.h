@@ -190,7 +190,9 @@ struct group_degraded {
     uint64_t released_index; /* The witness may have the entries up to here, committed or not. */
     uint64_t needed_since_ms, absent_since_ms;
     uint64_t stuck_since_ms, stuck_index; /* The commit index has stood there since then. */
-    uint64_t mark_ms, mark_index;         /* The log ended there at that time. */
+    /* A handover holds commands back, so the last one since that commit counts as time without a commit. */
+    uint64_t handover_ms, handover_since_ms;
+    uint64_t mark_ms, mark_index; /* The log ended there at that time. */
 };
 
 /* history.c */
