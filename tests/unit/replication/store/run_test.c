@@ -1003,7 +1003,6 @@ static void a_dropped_run_can_be_sent_without_its_bytes(void **state)
     bench_destroy(to);
 }
 
-/* Other groups apply no large commit during a burst, so a busy stream must not prolong it. */
 static void a_run_that_the_sender_has_dropped_frees_its_bytes(void **state)
 {
     struct run_bench *r = *state;
@@ -1025,6 +1024,7 @@ static void a_run_that_the_sender_has_dropped_frees_its_bytes(void **state)
     bench_destroy(to);
 }
 
+/* Other groups apply no large commit during a burst, so a busy stream must not prolong it. */
 static void a_burst_ends_although_more_is_appended(void **state)
 {
     struct run_bench *r = *state;
