@@ -267,11 +267,12 @@ def case_scheduler(c: Any) -> None:
 
 
 def check_recurring(c: Any) -> None:
-    receiver, sender = receiver_of(c, "again", QUEUE), producer(c, "again", QUEUE)
+    receiver, sender, start = receiver_of(c, "again", QUEUE), producer(c, "again", QUEUE), time.time()
     sender.send(Message(body="properties", id="ID:first", subject="s", ttl=60, expiry_time=time.time() + 60,
                         properties={"AMQ_SCHEDULED_DELAY": 1, "AMQ_SCHEDULED_PERIOD": 20, "AMQ_SCHEDULED_REPEAT": 2, "colour": "red"}))
     for message in [receiver.receive() for _ in range(3)]:
-        equal((message.body, message.subject, message.expiry_time, message.ttl), ("properties", "s", 0, 60))
+        equal((message.body, message.subject, message.expiry_time), ("properties", "s", 0))
+        assert 60 - (time.time() - start) - 0.1 <= message.ttl <= 60, f"the time that is left is {message.ttl} s"
         equal(message.properties, {"colour": "red", "scheduledJobId": "ID:first"})
         equal(message.id, f"ID:first:{int(message.annotations['x-schedule-time'])}")
     transaction = Transaction(c)
