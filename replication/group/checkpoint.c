@@ -102,14 +102,14 @@ static uint64_t keep_for_others(const struct group *g, uint64_t from, uint64_t f
     return for_sites < for_replicas ? for_sites : for_replicas;
 }
 
-static uint64_t keep_from(const struct group *g, uint64_t index)
+static uint64_t keep_from(const struct group *g, uint64_t index, bool keeps_trailing)
 {
     struct log_group_state state;
     log_group_state(g->params.log, g->params.id, &state);
     uint64_t from = index + 1, bytes = 0;
     uint64_t bytes_max = trailing_bytes(g);
     uint32_t entries_max = g->params.trailing_entries ? g->params.trailing_entries : GROUP_TRAILING_ENTRIES;
-    while (!g->relieving && from > state.first_index && index + 1 - from < entries_max && bytes < bytes_max &&
+    while (keeps_trailing && from > state.first_index && index + 1 - from < entries_max && bytes < bytes_max &&
            !log_needs_space_of_entry(g->params.log, g->params.id, from - 1))
         bytes += log_entry_size(g->params.log, g->params.id, --from);
     from = keep_for_others(g, from, state.first_index);
@@ -142,21 +142,25 @@ static void end_allowed_lags(struct group *g)
     }
 }
 
+static void trim_log(struct group *g, uint64_t from)
+{
+    struct store_manifest m;
+    store_manifest(g->params.store, &m);
+    CHECK(m.index == g->snapshot_index); /* Only a durable checkpoint may trim the log. */
+    core_snapshot_taken(g->core, m.index, m.term, m.configuration_index, m.configuration, (uint32_t)(m.index + 1 - from), g->now_ms);
+    log_trim(g->params.log, g->params.id, m.index, m.term, from);
+}
+
 static void end(struct group *g)
 {
     end_allowed_lags(g);
     g->checkpoint_running = false;
-    uint64_t from = keep_from(g, g->checkpoint_index), unreadable = g->damage.log_index;
+    uint64_t from = keep_from(g, g->checkpoint_index, !g->relieving), unreadable = g->damage.log_index;
     if (from <= unreadable && unreadable <= g->checkpoint_index) from = unreadable + 1;
     g->relieving = g->urgent = false;
     CHECK(g->checkpoint_index > g->snapshot_index);
     g->snapshot_index = g->checkpoint_index;
-    struct store_manifest m;
-    store_manifest(g->params.store, &m);
-    CHECK(m.index == g->checkpoint_index); /* Only a durable checkpoint may trim the log. */
-    core_snapshot_taken(g->core, m.index, m.term, m.configuration_index, m.configuration,
-                        (uint32_t)(g->checkpoint_index + 1 - from), g->now_ms);
-    log_trim(g->params.log, g->params.id, g->checkpoint_index, g->checkpoint_term, from);
+    trim_log(g, from);
 }
 
 static void work(struct group *g, uint64_t amount)
@@ -230,12 +234,15 @@ uint64_t group_unsaved_bytes(const struct group *g)
     return logged > consumed && !store_has_runs(g->params.store) ? logged - consumed : 0;
 }
 
+static bool may_change_checkpoint(struct group *g)
+{
+    if (g->checkpoint_running || store_checkpoint_running(g->params.store) || g->damage.is_broken || g->dropped) return false;
+    return !core_installing(g->core) && !snapshot_installing(g);
+}
+
 int group_checkpoint(struct group *g)
 {
-    if (g->checkpoint_running || store_checkpoint_running(g->params.store) || core_installing(g->core) ||
-        snapshot_installing(g))
-        return ERR_BUSY;
-    if (g->damage.is_broken || g->dropped) return ERR_BUSY;
+    if (!may_change_checkpoint(g)) return ERR_BUSY;
     if (g->applied <= g->snapshot_index) return 0;
     if (pieces_open(g)) {
         g->checkpoint_missed = true;
@@ -248,10 +255,9 @@ int group_checkpoint(struct group *g)
     g->checkpoint_index = g->applied;
     g->replay_work = replay_work(g);
     g->consumed_bytes = consumed_bytes(g);
-    g->checkpoint_term = log_entry_term(g->params.log, g->params.id, g->applied);
-    uint64_t conf_index;
+    uint64_t conf_index, term = log_entry_term(g->params.log, g->params.id, g->applied);
     struct slice conf = group_configuration(g, &conf_index);
-    g->checkpoint = store_checkpoint_begin(g->params.store, g->applied, g->checkpoint_term, conf_index, conf);
+    g->checkpoint = store_checkpoint_begin(g->params.store, g->applied, term, conf_index, conf);
     /* What joins a deep backlog is not read soon. In the system's cache it would take fresh memory, or push out what is read. */
     if (store_live_bytes(g->params.store) > GROUP_DEEP_BYTES) checkpoint_set_cold(g->checkpoint);
     begin(g, take_down, false);
@@ -271,8 +277,13 @@ bool group_relieve(struct group *g, bool urgent)
         g->relieving = group_checkpoint(g) == 0;
         return g->relieving;
     }
-    /* Only what the last checkpoint left for brief absences holds the log, or the last entry, which stays until there is
-     * another one: an entry that says nothing makes room for the next checkpoint. The leader's own log may need none. */
+    /* What the last checkpoint left for brief absences goes at once, because the disk may have no space for another entry. */
+    uint64_t from = keep_from(g, g->snapshot_index, false);
+    if (from > state.first_index && may_change_checkpoint(g)) {
+        trim_log(g, from);
+        return true;
+    }
+    /* The last entry stays until there is another one: an entry that says nothing makes room for the next checkpoint. */
     uint8_t leader = core_leader(g->core);
     if (leader && leader != g->params.node) snapshot_ask_for_barrier(g, leader);
     else checkpoint_barrier(g);

@@ -308,8 +308,8 @@ bool group_message_opens(uint8_t kind, struct blob *blob, uint32_t offset, uint3
 /* Offline, when most members are lost for good: the next entry in the log makes `node` the only member. Returns the
  * position that must become durable, and the entry's index (0: there is nothing of the group here). */
 uint64_t group_force_alone(struct log *log, struct store *store, uint32_t id, uint8_t node, uint64_t *index);
-/* The log is long because of this group's old entries: a checkpoint that leaves none behind, as soon as one is
- * possible. Returns whether that checkpoint has begun. */
+/* The log is long because of this group's old entries: releases them, with a checkpoint that leaves none behind if
+ * they need one. Returns whether it has released some or begun that checkpoint. */
 bool group_relieve(struct group *g, bool urgent);
 /* Ends at once what is done piece by piece: before a group is closed that has no turns any more. */
 bool group_hurry(struct group *g); /* false: there was nothing */

@@ -287,7 +287,7 @@ struct group {
     bool settling;            /* it ends the checkpoint; else it takes the state down */
     struct checkpoint *checkpoint;
     bool urgent; /* relieving: others get no more than after any checkpoint */
-    uint64_t checkpoint_index, checkpoint_term;
+    uint64_t checkpoint_index;
     uint64_t snapshot_index;
     uint64_t dead_check_at_ms;
     uint64_t checkpoint_bytes; /* that the store should have after the running checkpoint */

@@ -150,9 +150,11 @@ void core_snapshot_persisted(struct raft_core *c, uint64_t index, uint64_t term,
 void core_snapshot_taken(struct raft_core *c, uint64_t index, uint64_t term, uint64_t conf_index, struct slice conf,
                          uint32_t trailing, uint64_t now_ms)
 {
-    bool fits = index > c->raft.trail.snapshot.index && index <= c->raft.last_stored && index > c->raft.trail.offset &&
+    bool fits = index >= c->raft.trail.snapshot.index && index <= c->raft.last_stored && index > c->raft.trail.offset &&
                 index <= raft_last_index(&c->raft) && !c->raft.snapshot.installing;
     if (!fits) return;
+    /* The event sets this again. libraft asserts that the index changes, but does not depend on it. */
+    if (index == c->raft.trail.snapshot.index) c->raft.trail.snapshot.index = c->raft.trail.offset;
     struct raft_event event = {.type = RAFT_SNAPSHOT};
     event.snapshot.metadata = metadata_of(index, term, conf_index, conf);
     event.snapshot.trailing = trailing;

@@ -110,6 +110,7 @@ void core_learn_commit(struct raft_core *c, uint64_t index);
 void core_persisted(struct raft_core *c, uint64_t index, uint64_t now_ms);
 void core_snapshot_persisted(struct raft_core *c, uint64_t index, uint64_t term, uint64_t conf_index, struct slice conf,
                              uint64_t now_ms);
+/* A second call with the same `index` may keep fewer `trailing` entries. */
 void core_snapshot_taken(struct raft_core *c, uint64_t index, uint64_t term, uint64_t conf_index, struct slice conf,
                          uint32_t trailing, uint64_t now_ms);
 void core_configuration(struct raft_core *c, uint64_t index, struct slice conf,

@@ -53,8 +53,8 @@ static void release_entries(struct engine *e, uint32_t id)
     if (!e->groups[id].group || !group_relieve(e->groups[id].group, e->is_short_of_space)) move_entries(e, id);
 }
 
-/* A replica can release its last entries only while it is open, and only after a new entry from its leader. A short disk cannot wait
- * for that entry, for a slow checkpoint or for a follower. */
+/* A replica can release its entries only while it is open, and only those that are committed. A short disk cannot wait for a leader,
+ * for a slow checkpoint or for a follower. */
 static void move_entries(struct engine *e, uint32_t id)
 {
     struct err err;

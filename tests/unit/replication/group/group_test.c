@@ -336,7 +336,7 @@ static void the_last_entry_of_a_quiet_group_does_not_hold_the_log(void **state)
     assert_true(log.first_index > last);
 }
 
-/* The library takes no second checkpoint of the same entry, and only a leader can make another one. */
+/* A second checkpoint needs another entry, which only a leader can make. */
 static void a_quiet_group_does_not_hold_the_log_of_a_follower(void **state)
 {
     enum { VERSION = 1, BARRIER = 6 };
@@ -351,6 +351,10 @@ static void a_quiet_group_does_not_hold_the_log_of_a_follower(void **state)
     say(b, 2, (struct core_message){.type = CORE_APPEND_ENTRIES, .version = 1, .term = status(b).term + 1});
     turn(b);
     group_relieve(b->group, false);
+    struct log_group_state log;
+    log_group_state(b->log, GROUP, &log);
+    assert_int_equal(log.first_index, log.last_index + 1);
+    group_request_checkpoint(b->group);
     assert_int_equal(b->transfer_type, BARRIER);
 }
 

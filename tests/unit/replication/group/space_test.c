@@ -350,6 +350,24 @@ static uint64_t first_after_relief(struct bench *b)
     return log.first_index;
 }
 
+/* Those entries may use the space that the replica needs for any further entry or for a snapshot. */
+static void a_follower_without_space_releases_the_entries_of_its_last_checkpoint(void **state)
+{
+    struct bench *b = *state;
+    struct log_group_state log;
+    space_bytes = 6 * (uint64_t)ENTRY_BYTES;
+    receive_entries(b, 3, true, false);
+    assert_int_equal(group_checkpoint(b->group), 0);
+    turn(b);
+    turn(b);
+    log_group_state(b->log, GROUP, &log);
+    assert_int_equal(log.snapshot_index, 4);
+    assert_true(log.first_index <= 2);
+    space_bytes = 0;
+    assert_int_equal(first_after_relief(b), 5);
+    assert_int_equal(core_last_index(b->group->core), 4);
+}
+
 static void a_stalled_follower_does_not_hold_the_log_of_the_shard(void **state)
 {
     struct bench *b = *state;
@@ -477,6 +495,7 @@ int main(void)
         T(a_needed_follower_that_declines_is_offered_a_checkpoint),
         T(a_voter_that_declines_is_no_part_of_a_majority),
         T(entries_for_a_silent_follower_are_marked),
+        T(a_follower_without_space_releases_the_entries_of_its_last_checkpoint),
         T(a_stalled_follower_does_not_hold_the_log_of_the_shard),
         T(a_short_disk_keeps_no_old_file_for_a_follower),
         T(a_short_disk_keeps_the_last_entry_of_a_checkpoint_for_a_follower),
