@@ -34,7 +34,8 @@ struct slice parking_queue_name(struct parking_source source, struct buf *space)
 /* The queues of MQTT are marked as auto-delete, but last as long as their sessions do. */
 static bool is_temporary(const struct queue_record *queue)
 {
-    bool is_of_mqtt = split_begins(queue->name, TOPOLOGY_MQTT_QUEUE_PREFIX) || split_begins(queue->name, TOPOLOGY_MQTT_SHARE_PREFIX);
+    struct slice name = queue->name;
+    bool is_of_mqtt = split_prefix(&name, TOPOLOGY_MQTT_QUEUE_PREFIX) || split_prefix(&name, TOPOLOGY_MQTT_SHARE_PREFIX);
     return queue->exclusive || (queue->auto_delete && !is_of_mqtt);
 }
 

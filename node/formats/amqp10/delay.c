@@ -84,8 +84,8 @@ void amqp10_delay_put_envelope(struct buf *out, const struct amqp10_content *con
     put_items(&annotations, envelope.annotations, false);
     amqp10_envelope_encode(out, &(struct amqp10_envelope){.annotations = buf_slice(&annotations)});
     struct reader pieces = reader_of(envelope.pieces);
-    if (envelope.pieces.size && put_piece(&piece, reader_counted(&pieces), message_id, job_id) &&
-        !amqp10_envelope_has_footer(&envelope, content->body)) {
+    struct slice first = reader_counted(&pieces);
+    if (!pieces.failed && put_piece(&piece, first, message_id, job_id) && !amqp10_envelope_has_footer(&envelope, content->body)) {
         buf_put_counted(out, buf_slice(&piece));
         buf_put(out, pieces.at, reader_left(&pieces));
     } else {

@@ -66,7 +66,7 @@ bool amqp10_envelope_put_for_body(struct buf *b, struct slice bytes, struct slic
         return true;
     }
     amqp10_envelope_put_bare(&bare, &envelope, body);
-    bool is_valid = amqp10_message_read(buf_slice(&bare), &before) && before.body_section;
+    bool is_valid = bare.size && amqp10_message_read(buf_slice(&bare), &before) && before.body_section;
     if (is_valid) {
         size_t start = (size_t)(before.body.data - bare.data), end = start + before.body.size;
         buf_put(&changed, bare.data, start);

@@ -23,7 +23,9 @@ void command_recur_encode(struct chunk_writer *w, const struct command_recur *c)
 bool command_recur_decode(struct slice payload, struct command_recur *c)
 {
     struct reader r = reader_of(payload);
-    *c = (struct command_recur){.op = reader_u8(&r)};
+    uint8_t op = reader_u8(&r);
+    *c = (struct command_recur){.op = op};
+    if (!op) return false;
     if (c->op == RECUR_DEFINE) {
         c->vhost_id = reader_varint(&r);
         c->vhost = reader_counted(&r);
@@ -34,5 +36,5 @@ bool command_recur_decode(struct slice payload, struct command_recur *c)
     c->serial = reader_varint(&r);
     c->time_ms = reader_le64(&r);
     c->next_ms = reader_le64(&r);
-    return !r.failed && (c->op == RECUR_REMOVE || (c->op && c->op < RECUR_REMOVE && c->next_ms > c->time_ms));
+    return !r.failed && (c->op == RECUR_REMOVE || (c->op < RECUR_REMOVE && c->next_ms > c->time_ms));
 }

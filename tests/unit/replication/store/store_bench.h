@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "replication/store/damage.h"
 #include "replication/store/store.h"
@@ -63,6 +64,7 @@ static inline void bench_open(struct store_bench *b)
 {
     struct err err = {0};
     if (bench_try_open(b, &err)) fail_msg("%s", err.text);
+    CHECK(b->store);
 }
 
 static inline struct store_bench *bench_create_on(struct disk *disk)
