@@ -21,6 +21,7 @@ MESSAGES, SIZE = 3000, 64 << 10      # together far more than may be held for re
 READERS = 8
 TAKEN_MAX = 64 << 20   # bytes from a client that does not read what comes back
 EACH_MAX_MIB = 12      # memory for a client that does not read: port window, output and the socket's buffers
+HELD_MAX_MIB = 10      # the same without what the allocator keeps
 
 
 @contextlib.contextmanager
@@ -76,9 +77,10 @@ def test_consumers_that_never_read():
                              >= READERS)
                 kit.publish(connection, "ours", kit.numbered(500))
                 assert len(kit.consume(connection, "ours", 500)) == 500, "messages of somebody who reads"
-                grown = settled(node) - before
-                print(f"{READERS} consumers that do not read: {grown / READERS / (1 << 20):.1f} MiB each")
-                assert grown >> 20 < kit.mebibytes(READERS * EACH_MAX_MIB), f"{grown >> 20} MiB for {READERS} clients"
+                print(f"{READERS} consumers that do not read: {(settled(node) - before) / READERS / (1 << 20):.1f} MiB each")
+                # The allocator keeps the buffers of the first deliveries for up to ten seconds.
+                kit.wait_for("their memory is within its bound",
+                             lambda: (resident_bytes(node) - before) >> 20 < kit.mebibytes(READERS * HELD_MAX_MIB), timeout=60)
             kit.wait_for("what they held is back", lambda: kit.declare(connection, "theirs", passive=True).fields["consumer_count"]
                          == 0)
 
