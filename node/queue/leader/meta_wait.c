@@ -182,8 +182,17 @@ static void leave_lagging_nodes_behind(struct host *h, const struct held *held)
     }
 }
 
+static bool holds_for(const struct host *h, uint8_t node)
+{
+    LIST_FOR(&h->held, link)
+        if (LIST_ITEM(link, struct held, link)->node == node) return true;
+    return false;
+}
+
 bool meta_wait_hold(struct host *h, struct mail *m, uint8_t node)
 {
+    /* A WELCOME has no replies. The changes that follow it can be committed while a new leader waits for the old leases. */
+    if (m->type == MAIL_WELCOME && !holds_for(h, node)) return false;
     uint64_t index = topology_index(h->broker->params.topology);
     uint64_t now_ms = h->broker->now_ms;
     if (list_empty(&h->held) && everywhere(h, index, node) && leases_end_ms(h, index, now_ms) <= now_ms) {

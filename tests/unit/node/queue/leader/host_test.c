@@ -233,7 +233,7 @@ static bool is_never_connected(void *self, uint8_t node)
 
 static bool reply_is_held(struct place *p)
 {
-    struct mail *m = mail_create(MAIL_WELCOME);
+    struct mail *m = mail_create(MAIL_EFFECTS);
     bool is_held = meta_wait_hold(p->host, m, 0);
     if (is_held) meta_wait_abandon(p->host);
     else mail_destroy(m);
@@ -281,7 +281,7 @@ static uint64_t wait_of_a_change_ms(struct place *p)
     enum { ASKER = 9 };
     static const struct broker_io io = {.connected = only_the_peer_is_connected, .send = count_mail};
     struct broker *b = &p->broker;
-    struct mail *m = mail_create(MAIL_WELCOME);
+    struct mail *m = mail_create(MAIL_EFFECTS);
     uint64_t began_ms = b->now_ms;
     b->io = &io;
     b->params.topology->index++;
@@ -341,6 +341,20 @@ static void a_change_waits_for_the_lease_of_a_disconnected_node(void **state)
     assert_int_equal(wait_of_a_change_ms(p), 0);
 }
 
+static void a_welcome_waits_only_behind_a_reply_to_its_node(void **state)
+{
+    static const struct broker_io io = {.connected = only_the_peer_is_connected};
+    struct place *p = *state;
+    struct mail *welcome = mail_create(MAIL_WELCOME);
+    p->broker.io = &io;
+    p->broker.params.topology->index++;
+    assert_false(meta_wait_hold(p->host, welcome, 0));
+    assert_true(meta_wait_hold(p->host, mail_create(MAIL_EFFECTS), 0));
+    assert_false(meta_wait_hold(p->host, welcome, PEER));
+    assert_true(meta_wait_hold(p->host, welcome, 0));
+    meta_wait_abandon(p->host);
+}
+
 static bool only_node_9_is_connected(void *self, uint8_t node)
 {
     (void)self;
@@ -349,7 +363,7 @@ static bool only_node_9_is_connected(void *self, uint8_t node)
 
 static uint32_t node_named_in_a_reply(struct place *p)
 {
-    struct mail *m = mail_create(MAIL_WELCOME);
+    struct mail *m = mail_create(MAIL_EFFECTS);
     struct effect *reply = effects_add(&m->effects, EFFECT_REPLY, 1);
     assert_false(meta_wait_hold(p->host, m, 0));
     uint32_t node = reply->consumer;
@@ -421,6 +435,7 @@ int main(void)
                                         set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_mixed_cluster_waits_until_an_older_node_doubts_its_topology, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_change_waits_for_the_lease_of_a_disconnected_node, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(a_welcome_waits_only_behind_a_reply_to_its_node, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(the_wait_for_the_former_leader_includes_the_election, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_policy_waits_for_a_node_that_was_just_cut_off, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_reply_names_a_connected_leader_that_lacks_a_policy, set_up_host,
