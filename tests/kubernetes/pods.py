@@ -24,17 +24,21 @@ def fetch(url, user="", password=""):
 
 
 def wait_for_cluster(namespace, count, login=LOGIN, prefix=""):
-    """Waits until `count` pods are the only members, and each queue has its replicas. Returns the members by pod name."""
+    """Waits until `count` pods are the only members, and each queue has its replicas. Returns the members by pod name.
+
+    It asks every pod, because CoreDNS can hide two new pods from each other for as long as it caches a negative reply.
+    """
     namespace.wait_for_pods(count)
 
-    def settled():
-        reply = json.loads(fetch(f"http://{namespace.pod(0).address}:15672{prefix}/api/cluster/members", *login))
+    def settled(pod):
+        reply = json.loads(fetch(f"http://{pod.address}:15672{prefix}/api/cluster/members", *login))
         found = sorted((member["name"], member["state"], member["running"]) for member in reply["members"])
         assert len(found) == len({name for name, _, _ in found}), f"a name is there twice: {found}"
         if found != [(f"warren@warren-{ordinal}", "member", True) for ordinal in range(count)] or not reply["settled"]:
             raise kit.Problem(str(reply))
         return {member["name"].partition("@")[2]: member for member in reply["members"]}
-    return kit.wait_for(f"the cluster has settled with {count} members", settled, timeout=TIMEOUT, interval=0.5)
+    return kit.wait_for(f"the cluster has settled with {count} members",
+                        lambda: [settled(namespace.pod(ordinal)) for ordinal in range(count)][0], timeout=TIMEOUT, interval=0.5)
 
 
 def lose_volume(namespace, ordinal):
