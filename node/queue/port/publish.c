@@ -142,6 +142,11 @@ uint8_t publish_flags(const struct publish *m, const struct publish_share *share
 unsigned publish_shares(const struct route *route, const struct publish *m, bool batches, publish_share_cb each,
                         void *arg)
 {
+    if (route->count == 1 && !route->store_count && !m->marks && !route->targets[0].is_log) { /* the most common case */
+        uint64_t queue = route->targets[0].queue;
+        each(arg, m, &(struct publish_share){.group = route->targets[0].group, .queues = &queue, .queue_count = 1, .only = true});
+        return 1;
+    }
     uint64_t few[64];
     bool many = route->count > sizeof few / sizeof few[0];
     struct sharing s = {.route = route, .message = m, .batches = batches, .each = each, .arg = arg, .queues = few};
