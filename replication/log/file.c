@@ -157,6 +157,7 @@ void log_shrink(struct log *l)
 struct recycling {
     struct job job;
     struct log *log;
+    struct recycling *next;
     uint64_t sequence;
     bool recyclable, is_lent, renamed;
     char kept[LOG_PATH_SIZE];
@@ -179,22 +180,25 @@ static void on_recycled(struct job *job)
     struct recycling *r = (struct recycling *)job;
     struct log *l = r->log;
     bool wanted = r->recyclable && wants_free(l);
-    l->recyclings--;
+    if (r->next) executor_submit(l->params.executor, &r->next->job);
+    else l->last_recycling = NULL;
     if (r->renamed && !r->is_lent && wanted) file_keep_free(l, r->sequence);
     else if (r->renamed) remove_soon(l, r->kept);
     mem_free(r);
 }
 
-/* A rename waits for the file system's journal, so it runs on the writer's thread. That keeps the files' order too. */
+/* A rename waits for the file system's journal, so it runs on the writer's thread. That keeps the files' order too. The renames
+ * go there one at a time, so that a flush does not wait for all files that a slow checkpoint has released. */
 static void recycle_or_remove(struct log *l, const struct log_file *f)
 {
     struct recycling *r = mem_alloc(sizeof *r);
     *r = (struct recycling){
         .job = {.run = run_recycling, .done = on_recycled}, .log = l, .sequence = f->sequence, .recyclable = f->recyclable};
     r->is_lent = f->is_lent;
-    l->recyclings++;
     if (l->params.remover) {
-        executor_submit(l->params.executor, &r->job);
+        if (l->last_recycling) l->last_recycling->next = r;
+        else executor_submit(l->params.executor, &r->job);
+        l->last_recycling = r;
         return;
     }
     run_recycling(&r->job);

@@ -161,7 +161,7 @@ void log_on_durable(struct log *l, void (*callback)(void *arg), void *arg)
 
 bool log_idle(const struct log *l)
 {
-    if (l->writing || l->ahead.running || l->removals || l->recyclings) return false;
+    if (l->writing || l->ahead.running || l->removals || l->last_recycling) return false;
     return l->broken || l->waiting || !l->flushes[l->filling].count;
 }
 

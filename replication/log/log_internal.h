@@ -158,7 +158,7 @@ struct log {
     uint64_t *free_files; /* sequences of files to recycle */
     size_t free_count, free_capacity;
     size_t removals;   /* under way */
-    size_t recyclings; /* under way */
+    struct recycling *last_recycling; /* of those that are under way */
     size_t free_least; /* since the last log_shrink() */
     uint64_t total_bytes, syncs;
     void (*durable_cb)(void *arg);

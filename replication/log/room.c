@@ -60,7 +60,7 @@ static bool is_nearly_empty(const struct log *l)
 void room_ahead(struct log *l)
 {
     if (l->avoids_allocation || is_nearly_empty(l)) return;
-    if (!l->params.reserve || l->free_count || l->recyclings || l->ahead.running || l->broken) return;
+    if (!l->params.reserve || l->free_count || l->last_recycling || l->ahead.running || l->broken) return;
     l->ahead =
         (struct ahead){.job = {.run = run, .done = done}, .log = l, .sequence = l->next_sequence++, .running = true};
     executor_submit(l->params.executor, &l->ahead.job);

@@ -549,6 +549,30 @@ static void files_are_removed_away_from_the_loop(void **state)
     jobs_destroy(remover);
 }
 
+static void a_flush_waits_for_one_rename_at_most(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_start(&b);
+    b.params.remover = b.executor;
+    bench_open(&b);
+    bench_append_range(&b, 1, 1, 80, 1, 1000);
+    bench_flush(&b);
+    unsigned files = bench_count_files(&b, ".wal");
+    assert_true(files > 4);
+    log_trim(b.log, 1, 80, 1, 81);
+    log_flush(b.log);
+    while (bench_count_files(&b, ".wal") == files) jobs_step(b.executor);
+    bench_append_range(&b, 1, 81, 81, 1, 100);
+    uint64_t durable = log_durable(b.log);
+    log_flush(b.log);
+    while (log_durable(b.log) == durable) jobs_step(b.executor);
+    assert_true(bench_count_files(&b, ".wal") >= files - 2);
+    bench_run(&b);
+    assert_in_range(bench_count_files(&b, ".wal"), 1, 2);
+    bench_end(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -576,6 +600,7 @@ int main(void)
         cmocka_unit_test(a_short_disk_switches_to_a_free_file),
         cmocka_unit_test(many_groups_share_the_files),
         cmocka_unit_test(files_are_removed_away_from_the_loop),
+        cmocka_unit_test(a_flush_waits_for_one_rename_at_most),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
